@@ -87,7 +87,13 @@ fn document() -> String {
          one; its log and `pbftd check` then have a warning.\n\n"
             .to_owned(),
         section("ReplicaConfig", "", none()),
-        Section::new("crates/os/src/service_config.rs", "ServiceConfig", "service", none()).rows(),
+        Section::new(
+            "crates/os/src/service_config.rs",
+            "ServiceConfig",
+            "service",
+            Table::try_from(pbft_os::ServiceConfig::default()).unwrap(),
+        )
+        .rows(),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         section("StorageConfig", "storage", defaults(&StorageConfig::default())),

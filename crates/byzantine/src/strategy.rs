@@ -19,7 +19,7 @@ macro_rules! strategies {
 
         impl Strategy {
             /// All strategies.
-            pub const ALL: [Self; 42] = [$(Self::$variant),*];
+            pub const ALL: [Self; 43] = [$(Self::$variant),*];
 
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
@@ -79,6 +79,7 @@ strategies! {
     VoteWithholder, "vote-withholder", "sends every third PREPARE to only one replica, and sends no COMMIT";
     Swapper, "swapper", "as primary, holds its proposals for most of the timeout, then sends them in reverse order";
     Padder, "padder", "as primary, pads its batches, and orders one small request of each client just in time";
+    FalseReporter, "false-reporter", "misreports what a service program has computed, and withholds or forges the outcome";
 }
 
 /// The error for an unknown strategy name.
@@ -135,6 +136,7 @@ impl Strategy {
         let lie = match self {
             Self::Equivocate => primary::equivocator::outbound(context),
             Self::Belated => primary::belated::outbound(context),
+            Self::FalseReporter => votes::false_reporter::outbound(context),
             Self::DoubleVote => votes::double_voter::outbound(context),
             Self::Mute => traffic::mute::outbound(),
             Self::MutePrimary => primary::mute_primary::outbound(context),

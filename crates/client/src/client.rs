@@ -4,6 +4,7 @@ pub(crate) mod call;
 mod fetch;
 mod fetcher;
 mod membership;
+mod pinned_read;
 mod query;
 mod read;
 pub(crate) mod receipt;
@@ -291,6 +292,13 @@ impl Client {
     /// it is sent. The operations must be unchanged, or it is refused with `TimestampReused`.
     pub async fn retry(&self, timestamp: Timestamp, operations: Vec<Vec<u8>>) -> Result<Accepted, ClientError> {
         let answer = self.submit(Submission::Retry(timestamp, blobs(operations)), self.timeout).await;
+        // Later requests can make one too old while it still waits for a program.
+        if matches!(answer, Err(ClientError::Refused(RequestRefusal::TooOld))) && self.serves_program() {
+            let state = Box::pin(self.request_state(self.id(), timestamp, self.timeout)).await;
+            if matches!(state, Ok(RequestState::NotExecuted) | Err(_)) {
+                return Err(ClientError::OutcomeUnknown { timestamp });
+            }
+        }
         answer.map_err(|error| retry_error(timestamp, error))
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Each read is accepted on its own, so a write to one key spoils no other read in the same message.
 
+use pbft_message::call::{REVISION_READ, as_read_only};
 use pbft_message::{Blob, Blobs, ClientId, Configuration, MAX_READ_BYTES, Read, ReadAnswer, ReplicaId};
 use pbft_protocol::session::ReadTally;
 use std::collections::{BTreeMap, VecDeque};
@@ -47,7 +48,23 @@ pub(crate) struct PendingRead {
     pub done: oneshot::Sender<(Blob, u64)>,
 }
 
+/// A program's replica answers each kind of read in another way, so a message has only one kind.
+#[derive(PartialEq)]
+enum Kind {
+    Service,
+    Program,
+    ProgramRevision,
+}
+
 impl PendingRead {
+    fn kind(&self) -> Kind {
+        match as_read_only(&self.operation) {
+            None => Kind::Service,
+            Some(_) if *self.operation == *REVISION_READ => Kind::ProgramRevision,
+            Some(_) => Kind::Program,
+        }
+    }
+
     fn is_too_old(&self, now: Duration) -> bool {
         self.first_sent_at.is_some_and(|first| now.saturating_sub(first) >= MAX_REPEAT_TIME)
     }
@@ -131,13 +148,22 @@ impl Reads {
         // Reads that are asked again stand at the front, and may need a message each. They must not hold up the others for long.
         while self.queued.pop_front_if(|read| read.is_too_old(now)).is_some() {}
         let max_reads = self.queued.front()?.results_per_answer.unwrap_or(usize::MAX);
+        let kind = self.queued.front()?.kind();
         let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
+        let mut of_other_kinds = Vec::new();
         while reads.len() < max_reads
             && let Some(mut read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES)
         {
+            if read.kind() != kind {
+                of_other_kinds.push(read);
+                continue;
+            }
             bytes = bytes.saturating_add(cost(&read));
             read.first_sent_at.get_or_insert(now);
             reads.push((reads.len(), read));
+        }
+        for read in of_other_kinds.into_iter().rev() {
+            self.queued.push_front(read);
         }
         let operations = Blobs::new(&reads.iter().map(|(_, read)| &read.operation).collect::<Vec<_>>());
         let for_latency = self.average_latency.saturating_mul(LATENCIES_PER_TIMEOUT);

@@ -5,9 +5,9 @@ use crate::store::{Store, wall_clock};
 use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
-    ApprovedAction, AuthCommand, AuthResult, Command, JointError, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport,
-    REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterPage, RegisterQuery, RegisterScope, Response, ResponseBody,
-    Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
+    ApprovedAction, AuthCommand, AuthResult, Command, Denial, JointError, JointWrite, KeyHistory, LeaseId, Policy, PolicyEdit,
+    PolicyReport, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterPage, RegisterQuery, RegisterScope, Response,
+    ResponseBody, Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
 
 /// The number of entries that a search reads at a time, as it goes backwards through the register.
@@ -16,10 +16,17 @@ const SEARCH_WINDOW: u64 = 256;
 impl Store {
     /// The accounts, guards and sealed ranges. Operators may call this too.
     pub async fn policy(&self) -> Result<PolicyReport, Error> {
-        let ResponseBody::Policy(mut report) = self.execute(&Command::Policy).await?.body else {
-            return Err(Error::UnexpectedResult);
+        let response = match self.execute(&Command::Policy).await {
+            // A program's cluster that has not migrated will start from this policy.
+            Err(Error::Store(StoreError::Unsupported | StoreError::Denied(Denial::NotMigrated)))
+                if self.client().chain().head().genesis().service.program =>
+            {
+                return Ok(PolicyReport { policy: Policy::of_program(false), usage: vec![Default::default()] });
+            }
+            response => response?,
         };
-        if !report.policy.guards.is_empty() && self.client().chain().head().service_version() >= ZONES_STORE_VERSION {
+        let ResponseBody::Policy(mut report) = response.body else { return Err(Error::UnexpectedResult) };
+        if !report.policy.guards.is_empty() && self.client().chain().head().store_version() >= ZONES_STORE_VERSION {
             let ResponseBody::AppendOnly(keys) = self.execute(&Command::AppendOnly).await?.body else {
                 return Err(Error::UnexpectedResult);
             };
@@ -72,7 +79,7 @@ impl Store {
 
     /// Like [`history`](Self::history), with the agreed time of each version. Before store version 4, no version has one.
     pub async fn timed_history(&self, key: impl AsRef<[u8]>, through: u64) -> Result<TimedHistory, Error> {
-        let has_times = || self.client().chain().head().service_version() >= ZONES_STORE_VERSION;
+        let has_times = || self.client().chain().head().store_version() >= ZONES_STORE_VERSION;
         if !has_times() {
             let page = self.history(&key, through).await?;
             // The answer tells the client of any switch that it had missed.
@@ -104,7 +111,7 @@ impl Store {
     ///
     /// The search starts at the newest entries, and holds one page at a time.
     pub async fn finished_joint_write(&self, digest: Digest) -> Result<Option<RegisterEntry>, Error> {
-        if self.client().chain().head().service_version() < REGISTER_STORE_VERSION {
+        if self.client().chain().head().store_version() < REGISTER_STORE_VERSION {
             return Ok(None);
         }
         // An empty page still has the number of the newest entry.

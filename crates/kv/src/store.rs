@@ -128,7 +128,7 @@ impl Store {
 
     /// Whether the store's version has accounts and users, as far as the client knows.
     pub fn has_access_control(&self) -> bool {
-        self.client.chain().head().service_version() >= ACCESS_STORE_VERSION
+        self.client.chain().head().store_version() >= ACCESS_STORE_VERSION
     }
 
     pub(crate) const fn keeps_receipts(&self) -> bool {

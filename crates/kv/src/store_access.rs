@@ -4,7 +4,7 @@ use pbft_client::Client;
 use pbft_message::Genesis;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
-use pbft_services::kv::check_is_store;
+use pbft_services::kv::check_has_store;
 
 /// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first
 /// request that it has become an operator's, so ask again after an error.
@@ -22,13 +22,13 @@ pub fn require_no_operator(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Fails unless the cluster runs the key-value store.
+/// Fails unless the cluster runs the key-value store, or a program whose state is in one.
 pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
-    check_is_store(genesis)
+    check_has_store(genesis)
         .map_err(|error| Failure::new(ExitCode::Configuration, "WrongService", format!("{error}: use pbft call")))
 }
 
 /// Whether the store accepts commands, as far as the client knows. Version 1 accepts only operations.
 pub fn has_commands(client: &Client) -> bool {
-    client.chain().head().service_version() > 1
+    client.chain().head().store_version() > 1
 }

@@ -80,6 +80,12 @@ impl Authenticator {
         Signer::new(replica, self.domain, key).with_cache(self.cache.clone())
     }
 
+    /// Signs a request in a replica's own name.
+    #[doc(hidden)]
+    pub fn sign_report(&self, request: Request, signer: &Signer) -> Signed<Request> {
+        self.sign_request(request, signer.key())
+    }
+
     /// Signs a request with a client's key, and caches the signature as [`signer`](Self::signer) does.
     pub fn sign_request(&self, request: Request, key: &SecretKey) -> Signed<Request> {
         let signed = sign_request(request, &self.request_domain, key);

@@ -2,11 +2,27 @@
 //!
 //! Each marker starts with a byte that UTF-8 never contains, so no text can be taken for one.
 
+use crate::codec;
+use serde::{Deserialize, Serialize};
+
 const REFUSAL: &[u8] = b"\xffrefused:";
 const READ_ONLY: &[u8] = b"\xffread:";
+const PINNED_READ: &[u8] = b"\xffpbft read at 1";
 
 /// The refusal of a call whose result does not fit. If the call shared its request with others, it may fit alone.
 pub const RESULT_TOO_LARGE: &str = "the result is too large";
+
+/// The refusal of a call that a program cannot be given.
+pub const NOT_UTF8: &str = "the operation is not UTF-8";
+
+/// The refusal of a call that did not run, because its account's other calls keep the program busy. It may be sent again.
+pub const BUSY: &str = "the program is busy";
+
+/// The refusal of a call for which no f + 1 replicas computed the same outcome.
+pub const OUTCOMES_DIFFER: &str = "the replicas computed different outcomes for this call";
+
+/// The read of the revision of a program's state. If it is ordered, the result is a `u64`. Otherwise the result is empty.
+pub const REVISION_READ: &[u8] = b"\xffread:\xffpbft revision 1";
 
 /// The room that each call needs among its request's results, so that it can be refused with [`RESULT_TOO_LARGE`].
 pub const MIN_RESULT_BYTES: usize = REFUSAL.len() + RESULT_TOO_LARGE.len();
@@ -35,6 +51,32 @@ pub fn read_only(operation: &[u8]) -> Vec<u8> {
 /// The operation inside the form [`read_only`].
 pub fn as_read_only(operation: &[u8]) -> Option<&[u8]> {
     operation.strip_prefix(READ_ONLY)
+}
+
+/// The text of an operation in the form [`read_only`], if a program can be given it.
+pub fn as_text_read(operation: &[u8]) -> Option<&str> {
+    str::from_utf8(as_read_only(operation)?).ok()
+}
+
+/// The question with which a client fetches the result of a program's read at one revision (R34).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinnedRead<'a> {
+    /// The revision.
+    pub revision: u64,
+    /// The operation.
+    pub operation: &'a str,
+}
+
+impl<'a> PinnedRead<'a> {
+    /// The encoding, to be sent as the question of a fetch.
+    pub fn encode(&self) -> Vec<u8> {
+        [PINNED_READ, &codec::encode(self)].concat()
+    }
+
+    /// Decodes a question, or returns `None` for any other bytes.
+    pub fn decode(question: &'a [u8]) -> Option<Self> {
+        codec::decode(question.strip_prefix(PINNED_READ)?).ok()
+    }
 }
 
 #[cfg(test)]

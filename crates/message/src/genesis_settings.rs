@@ -2,7 +2,9 @@
 
 use crate::genesis::DEFAULT_SERVICE;
 use crate::genesis_name::{ACCOUNTS, FOUNDERS, OPEN, PROTOCOL, QUOTA, SETTINGS, STATE};
-use crate::{FAST_PATH_PROTOCOL, Genesis, NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL, ServiceSettings};
+use crate::{
+    FAST_PATH_PROTOCOL, Genesis, NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL, PROGRAM_STORE_VERSION, ROUNDS_PROTOCOL, ServiceSettings,
+};
 use pbft_crypto::Digest;
 use std::ops::Range;
 
@@ -22,6 +24,16 @@ impl Genesis {
             version: self.service.first_version.unwrap_or(default.version),
             quota_bytes: self.service.first_quota_bytes.unwrap_or(default.quota_bytes),
         }
+    }
+
+    /// The version of the store, if the service has one, while the service has `service_version`.
+    pub const fn store_version(&self, service_version: u32) -> u32 {
+        if self.service.program { PROGRAM_STORE_VERSION } else { service_version }
+    }
+
+    /// Whether the service is a program, and the protocol version lets its calls run in rounds (R40).
+    pub fn allows_rounds(&self) -> bool {
+        self.service.program && self.protocol_version() >= ROUNDS_PROTOCOL
     }
 
     /// The protocol version of epoch 0. For an [amended](crate::Configuration::amended) genesis, it is that of its epoch.

@@ -35,6 +35,7 @@ mod pace;
 mod plan;
 mod policy;
 mod posting;
+mod program_status;
 mod read;
 mod receipt;
 mod recovery;
@@ -43,11 +44,12 @@ mod relay;
 mod relay_signing;
 mod report;
 mod request;
+#[doc(hidden)]
+pub mod round;
 mod signature_cache;
 mod signed;
 mod state;
 mod statement;
-mod transcript;
 mod transfer;
 mod versions;
 mod wire;
@@ -84,6 +86,8 @@ pub use policy::{PolicyChange, PolicyRefusal};
 #[doc(hidden)]
 pub use posting::board::{Board, BoardContext, PendingChange};
 pub use posting::{PostedChange, Posting, Revisions, WithdrawalError};
+#[doc(hidden)]
+pub use program_status::{Claim, Incident, PROGRAM_QUESTION, ProgramObstacle, ProgramStatus};
 pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
@@ -94,11 +98,10 @@ pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
-pub use transcript::{BATCHES_QUESTION, BatchDigests, Transcript, TranscriptRequest};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
     CLIENT_CHANGES_PROTOCOL, FAST_PATH_PROTOCOL, FIXED_ENVIRONMENT_PROTOCOL, MARKED_READS_PROTOCOL, NEWEST_DEFAULT_SERVICE,
-    NEWEST_PROTOCOL, ORDERED_WITHDRAWALS_PROTOCOL, ORGANISATIONS_PROTOCOL, PROTOCOL_VERSION, ROTATION_PROTOCOL,
-    SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
+    NEWEST_PROTOCOL, ORDERED_WITHDRAWALS_PROTOCOL, ORGANISATIONS_PROTOCOL, PROGRAM_STORE_VERSION, PROTOCOL_VERSION,
+    ROTATION_PROTOCOL, ROUNDS_PROTOCOL, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};

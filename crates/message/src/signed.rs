@@ -231,6 +231,10 @@ impl Signer {
         Self { domain, ..self.clone() }
     }
 
+    pub(crate) const fn key(&self) -> &SecretKey {
+        &self.key
+    }
+
     /// Signs a body.
     pub fn sign<T: Body>(&self, body: T) -> Verified<Signed<T>> {
         let signed = Signed::sign(body, &self.domain, &self.key);

@@ -21,11 +21,16 @@ pub const CLIENT_CHANGES_PROTOCOL: u16 = 4;
 pub const ORDERED_WITHDRAWALS_PROTOCOL: u16 = 4;
 /// The protocol version from which every service program runs with the same time zone, locale and hash seed (R40).
 pub const FIXED_ENVIRONMENT_PROTOCOL: u16 = 4;
+/// The protocol version from which a program's calls can run in rounds. A cluster that started earlier must also migrate (R40).
+pub const ROUNDS_PROTOCOL: u16 = 4;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = 4;
 
 /// The newest version of the service that a genesis has by default. New clusters of that service start with it.
 pub const NEWEST_DEFAULT_SERVICE: u32 = 7;
+
+/// The version of the store that holds a program's state. The service version of such a cluster is the program's own.
+pub const PROGRAM_STORE_VERSION: u32 = 7;
 
 /// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
 pub const PROTOCOL_VERSION: u16 = 1;

@@ -49,10 +49,7 @@ impl Foreground {
         if self.end_with_stdin {
             watch_stdin(stop.clone())?;
         }
-        let parameters = home.genesis.service.clone();
-        let config = home.service();
-        let homes = [home.path.clone()];
-        try_run_with(home, || crate::built_in::service(&parameters, &config, &homes), outbound, stop)
+        try_run_with(home.clone(), || crate::built_in::service(&home), outbound, stop)
             .await
             .map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     }

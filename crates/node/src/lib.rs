@@ -57,7 +57,6 @@ pub use pbft_network::NetworkConfig;
 pub use pbft_os::{ExitCode, LogFormat, start_logging, stop_on_signals};
 #[doc(hidden)]
 pub use pipeline::snapshot::STAGING_DIRECTORY;
-pub use pipeline::transcripts::read_transcripts;
 pub use setup::arguments;
 pub use setup::config::{LimitsConfig, PrimaryConfig, ReplicaConfig, StorageConfig, TimingConfig};
 pub use setup::home::{Home, initialise_data, is_development_key};
@@ -65,7 +64,7 @@ pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;
 #[doc(hidden)]
 pub use setup::pairing::{check_pairing, pair_journal};
-pub use setup::rejoin::{OperatorError, rejoin, repair, withdraw_checkpoints};
+pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
 #[doc(hidden)]
 pub use setup::signer::{read_signing_key, try_signer};

@@ -1,6 +1,7 @@
 //! `pbftd`, the daemon that runs one honest replica.
 
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
+use pbft_node::built_in::{self, ServiceError};
 use pbft_node::{Home, ReplicaConfig, block_on, healthcheck, rejoin, repair, try_run_with};
 use pbft_os::{ExitCode, LogFormat, parse_command_line, print_error, start_logging, stop_on_signals, unknown_variables};
 use pbft_services::kv;
@@ -21,7 +22,6 @@ fn main() -> std::process::ExitCode {
     let arguments = parsed.unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
-        Command::Repair { home, replay: true, .. } => run_replay(&home),
         Command::Repair { home, .. } => run_repair(&home),
         Command::Healthcheck { home } => run_healthcheck(&home),
         Command::Check { home } => check(&home),
@@ -66,15 +66,15 @@ fn print_warnings(warnings: &[String]) {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    let config = home.service();
-    let service = pbft_node::built_in::service(&home.genesis.service, &config, std::slice::from_ref(&home.path));
-    let service = service.map_err(|error| (error.to_string(), ExitCode::Configuration))?;
-    if let Some(command) = &config.command {
-        let (name, version) = (&home.genesis.service.name, service.max_version());
-        print(&format!("started the program `{command}`, which runs the service {name:?} up to version {version}"))?;
-    }
+    let service_error = |error: ServiceError| (error.to_string(), ExitCode::Configuration);
+    let service = built_in::service(&home).map_err(service_error)?;
     let checked = pbft_node::check(&home, service, kv::genesis_warnings(&home.genesis));
     let predicted = checked.map_err(|error| (error.to_string(), error.exit_code()))?;
+    if let Some((command, hello)) = built_in::try_program(&home, predicted.chain.head().service_version()).map_err(service_error)? {
+        let build = hello.build.map(|build| format!(", in build {build}")).unwrap_or_default();
+        let (name, version) = (hello.service, hello.version);
+        print(&format!("started the program `{command}`, which runs the service {name:?} up to version {version}{build}"))?;
+    }
     print_warnings(&predicted.warnings);
     let members = predicted.chain.head().amended();
     let cluster = predicted.chain.cluster_id();
@@ -113,12 +113,6 @@ fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
     Ok(if is_ready { ExitCode::Yes } else { ExitCode::No })
 }
 
-fn run_replay(arguments: &HomeArguments) -> Outcome {
-    pbft_node::withdraw_checkpoints(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
-    print("the next start executes the journal's batches again, and signs the checkpoints that are not stable anew")?;
-    Ok(ExitCode::Yes)
-}
-
 fn run_repair(arguments: &HomeArguments) -> Outcome {
     let alarm = repair(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
     print(&format!("was halted: {alarm}"))?;
@@ -132,11 +126,9 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
     let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         let home = prepare(arguments, as_learner)?;
-        let config = home.service();
-        let parameters = home.genesis.service.clone();
-        let homes = [home.path.clone()];
-        let new_service = || pbft_node::built_in::service(&parameters, &config, &homes);
-        try_run_with(home, new_service, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
+        try_run_with(home.clone(), || built_in::service(&home), None, stop)
+            .await
+            .map_err(|error| (error.to_string(), error.exit_code()))
     });
     outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
 }

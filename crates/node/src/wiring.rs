@@ -14,7 +14,7 @@ use crate::ingress::verifier::Verifier;
 use crate::network::{Arrivals, Network};
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::backlog::Backlog;
-use crate::pipeline::channels::DurablePosition;
+use crate::pipeline::channels::{DurablePosition, ExecutorMessage};
 use crate::pipeline::consensus::{Core, LastExecution};
 use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::execution::MeteredService;
@@ -27,7 +27,6 @@ use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::{Eraser, SnapshotParts, SnapshotWriter};
-use crate::pipeline::transcripts::TranscriptWriter;
 use crate::pipeline::turns::Turns;
 use crate::setup::home::Home;
 use crate::shared::handles::{Publishers, Readers};
@@ -44,6 +43,7 @@ use crossbeam_channel::bounded;
 use pbft_message::{Authenticator, ReplicaId};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::BatchExecutor;
+use pbft_protocol::service::RunnerSetup;
 use pbft_replica::{ExecutionStage, ReclaimPolicy, Recovered, SnapshotPolicy};
 use pbft_storage::{FileDisk, Identity, Snapshots};
 use rayon::ThreadPool;
@@ -145,6 +145,14 @@ impl Wiring<'_> {
         let others: Vec<ReplicaId> = readers.epoch.roster().others.keys().copied().collect();
         let mut execution = ExecutionStage::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
         execution.set_min_bandwidth(bandwidth);
+        let wake_ups = queues.executor_queries.sender.clone();
+        execution.start_runner(RunnerSetup {
+            replica: home.signing_key.public(),
+            clock_drift: home.config.timing.clock_drift,
+            // A full queue wakes the executor anyway.
+            wake: Arc::new(move || drop(wake_ups.try_send(ExecutorMessage::Wake))),
+        });
+        publishers.executor.set_program_obstacle(execution.program_obstacle());
         // Clients must be admitted by the time that the replica reports itself ready.
         network.access.authorise(execution.authorised());
         let (service_queries, query_server) = QueryServer::new();
@@ -166,7 +174,6 @@ impl Wiring<'_> {
             snapshots,
             forensics: journal.disk_mut().share(),
             owner: identity,
-            transcripts: TranscriptWriter::new(home.data()),
             access: network.access.clone(),
             state: publishers.executor,
             meters: readers.meters.clone(),
@@ -243,7 +250,7 @@ impl Wiring<'_> {
             leaves,
             policy: SnapshotPolicy::new(journal_bytes, roster.own, roster.members().replica_count()),
             reclaim: ReclaimPolicy::new(journal_bytes, executor.usage()),
-            saves_when_idle: self.home.genesis.service.program,
+            saves_when_idle: self.home.genesis.service.program && !self.home.genesis.allows_rounds(),
             reports: queues.core_executor.sender.clone(),
             core: core.clone(),
             eraser: Eraser::new(

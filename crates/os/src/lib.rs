@@ -30,7 +30,7 @@ pub use input::{read_bytes, read_stream, read_text, read_toml};
 pub use inspection::forbid_inspection;
 pub use key_file::{KeyFileError, check_key_permissions, key_path, read_secret_key, write_secret_key};
 pub use output::{Kind, Output, is_stream};
-pub use service_config::{CommandLine, CommandLineError, ServiceConfig};
+pub use service_config::{CommandLine, CommandLineError, DEFAULT_PROGRAM_MEMORY_BYTES, ServiceConfig};
 pub use temporary::{TEMPORARY_PREFIX, TemporaryDirectory, before_first_temporary, remove_temporaries};
 
 #[cfg(feature = "command-line")]

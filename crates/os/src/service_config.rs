@@ -12,8 +12,11 @@ use toml::Value;
 /// An argument with one of these extensions is taken for a script, and is shown.
 const SCRIPT_EXTENSIONS: [&str; 12] = ["py", "go", "js", "mjs", "ts", "jar", "java", "dll", "rb", "pl", "php", "sh"];
 
+/// The default of [`ServiceConfig::memory_bytes`].
+pub const DEFAULT_PROGRAM_MEMORY_BYTES: u64 = 1 << 30;
+
 /// The program that a replica starts. The default names none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ServiceConfig {
     /// The command that starts the service's program, such as `"python3 ledger.py"`. It is required if the genesis has
@@ -22,6 +25,16 @@ pub struct ServiceConfig {
     pub command: Option<CommandLine>,
     /// The program's working directory. Defaults to the home, where a relative path starts too.
     pub directory: Option<PathBuf>,
+    /// The memory that each copy of the program may use, together with the processes that it starts. A replica runs one copy for
+    /// calls, and a second one for reads. The limit is enforced only on Linux.
+    #[serde(deserialize_with = "pbft_text::size::deserialize")]
+    pub memory_bytes: u64,
+}
+
+impl Default for ServiceConfig {
+    fn default() -> Self {
+        Self { command: None, directory: None, memory_bytes: DEFAULT_PROGRAM_MEMORY_BYTES }
+    }
 }
 
 /// The name of a program, followed by its arguments. They may hold secrets, so only serialisation gives all of them.

@@ -4,14 +4,15 @@ use crate::command::ProgramCommand;
 use crate::confinement;
 use crate::environment::Environment;
 use crate::error::{ProgramError, excerpt};
+use crate::error_lines::ErrorLines;
 use crate::lines::{Hello, MAX_LINE_BYTES};
-use crate::program::{Program, receive_hello};
+use crate::memory;
+use crate::program::{Program, receive_hello, receive_hello_of};
 use pbft_os::forbid_inspection;
-use pbft_text::escape;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process_group};
-use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -19,17 +20,14 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Long enough for a command that compiles the program first.
+/// The time for which a command waits for a hello. It is long enough to compile the program first.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time for which the report of a failure waits for the exit status, and for the rest of standard error.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The interval at which a silent program is checked for its exit. A process that it has started may keep its pipes open.
-const SILENCE_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
-/// The rest of a longer line of standard error is dropped.
-const MAX_ERROR_LINE_BYTES: u64 = 2048;
-/// A stack trace may name the cause in its first line, so a failure is reported with this many lines of standard error.
-const REPORTED_ERROR_LINES: usize = 20;
+/// The interval at which a program's memory is measured. A silent one is also checked for its exit, because a process that it has
+/// started may keep its pipes open.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The usual capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
 
@@ -45,10 +43,15 @@ impl ProgramCommand {
         receive_hello(&mut self.spawn(Environment::Fixed)?)
     }
 
+    /// Like [`hello`](Self::hello), and checks that the program is this service.
+    pub fn hello_of(&self, service: &str) -> Result<Hello, ProgramError> {
+        receive_hello_of(&mut self.spawn(Environment::Fixed)?, service)
+    }
+
     /// Starts the program. Its first line, the hello, is still to be received.
     pub(crate) fn spawn(&self, environment: Environment) -> Result<ChildProgram, ProgramError> {
         if self.arguments.is_empty() {
-            return Err(ProgramError::EmptyCommand);
+            return Err(ProgramError::NoCommand);
         }
         ChildProgram::start(self, environment).map_err(|source| ProgramError::Start { directory: self.directory.clone(), source })
     }
@@ -56,16 +59,26 @@ impl ProgramCommand {
 
 /// A program in a child process. Dropping it kills the program, and all that it has started in its process group.
 pub(crate) struct ChildProgram {
-    command: ProgramCommand,
-    environment: Environment,
     group: ProcessGroup,
     process: Child,
     input: PipeWriter,
     output: BufReader<PipeReader>,
-    /// Gets the last lines of standard error once that has ended.
-    last_error_lines: Receiver<Vec<String>>,
-    /// The time to wait for the next line. Only the first has a limit, because no clock may decide a result.
-    pub(crate) timeout: Option<Duration>,
+    pub(crate) error_lines: ErrorLines,
+    /// Is disconnected once standard error has ended.
+    end_of_errors: Receiver<()>,
+    limit: Limit,
+    limited_since: Instant,
+    measured_at: Instant,
+}
+
+/// The limit on the exchange of lines that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Limit {
+    /// The time for the next line, which is the hello.
+    Hello(Duration),
+    /// The time until the `done`, and the bytes of memory.
+    Calls(Duration, u64),
+    None,
 }
 
 impl ChildProgram {
@@ -78,8 +91,13 @@ impl ChildProgram {
         let (output, program_output) = io::pipe()?;
         let (errors, program_errors) = io::pipe()?;
         ioctl_fionbio(&input, true)?;
-        let (sender, last_error_lines) = channel();
-        let log = move || drop(sender.send(log_errors(errors)));
+        let error_lines = ErrorLines::default();
+        let (sender, end_of_errors) = channel();
+        let followed = error_lines.clone();
+        let log = move || {
+            followed.follow(errors);
+            drop(sender);
+        };
         thread::Builder::new().name("program-log".to_owned()).spawn(log)?;
         let mut launcher = shell(LAUNCHER);
         launcher
@@ -91,30 +109,49 @@ impl ChildProgram {
             .stdout(program_output)
             .stderr(program_errors);
         let process = confinement::spawn(&mut launcher, command)?;
+        memory::sacrifice_first(process.id());
         // The program could have sent a signal to the thread that started it, so it runs only now that the thread has ended.
         input.write_all(b"\n")?;
         let output = BufReader::with_capacity(READ_BYTES, output);
-        Ok(Self {
-            command: command.clone(),
-            environment,
-            group,
-            process,
-            input,
-            output,
-            last_error_lines,
-            timeout: Some(HELLO_TIMEOUT),
-        })
+        let limit = Limit::Hello(HELLO_TIMEOUT);
+        let now = Instant::now();
+        Ok(Self { group, process, input, output, error_lines, end_of_errors, limit, limited_since: now, measured_at: now })
+    }
+
+    /// Sets a limit whose time starts now.
+    pub(crate) fn set_limit(&mut self, limit: Limit) {
+        self.limit = limit;
+        self.limited_since = Instant::now();
+    }
+
+    fn check_limit(&mut self) -> Result<(), ProgramError> {
+        match self.limit {
+            Limit::Hello(time) if self.limited_since.elapsed() >= time => Err(ProgramError::NoHello(time)),
+            Limit::Calls(time, _) if self.limited_since.elapsed() >= time => Err(ProgramError::TooSlow(time)),
+            Limit::Calls(_, max_bytes) => self.check_memory(max_bytes),
+            Limit::Hello(_) | Limit::None => Ok(()),
+        }
+    }
+
+    /// Fails if the program uses more than `max_bytes`. It does nothing shortly after the last measurement.
+    pub(crate) fn check_memory(&mut self, max_bytes: u64) -> Result<(), ProgramError> {
+        if self.measured_at.elapsed() < CHECK_INTERVAL {
+            return Ok(());
+        }
+        self.measured_at = Instant::now();
+        if memory::resident_bytes(self.process.id()) > max_bytes { Err(ProgramError::TooMuchMemory(max_bytes)) } else { Ok(()) }
     }
 
     /// Waits until the output can be read, or with `is_sending` until the input can be written.
     fn wait(&mut self, is_sending: bool) -> Result<Ready, ProgramError> {
-        let began = Instant::now();
+        let interval = Timespec::try_from(CHECK_INTERVAL).ok();
         let mut has_exited = false;
         loop {
+            self.check_limit()?;
             let mut pipes = [PollFd::new(self.output.get_ref(), PollFlags::IN), PollFd::new(&self.input, PollFlags::OUT)];
             let [output, _] = &mut pipes;
             let watched = if is_sending { pipes.as_mut_slice() } else { std::slice::from_mut(output) };
-            match poll(watched, Some(&SILENCE_INTERVAL)) {
+            match poll(watched, interval.as_ref()) {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(io::Error::from(error).into()),
             }
@@ -127,9 +164,6 @@ impl ChildProgram {
             }
             // The program may have written just before its exit, so the pipes get one more look.
             has_exited = self.process.try_wait()?.is_some();
-            if let Some(timeout) = self.timeout.filter(|timeout| began.elapsed() >= *timeout) {
-                return Err(ProgramError::NoHello(timeout));
-            }
         }
     }
 
@@ -205,17 +239,10 @@ impl Program for ChildProgram {
         if line.len() > MAX_LINE_BYTES {
             return Err(ProgramError::LineTooLong(MAX_LINE_BYTES));
         }
-        self.timeout = None;
-        String::from_utf8(line).map_err(|error| ProgramError::malformed(&String::from_utf8_lossy(error.as_bytes()), &"not UTF-8"))
-    }
-
-    fn switch_to(&mut self, environment: Environment) -> Result<bool, ProgramError> {
-        if environment == self.environment {
-            return Ok(false);
+        if matches!(self.limit, Limit::Hello(_)) {
+            self.limit = Limit::None;
         }
-        self.kill();
-        *self = self.command.spawn(environment)?;
-        Ok(true)
+        String::from_utf8(line).map_err(|error| ProgramError::malformed(&String::from_utf8_lossy(error.as_bytes()), &"not UTF-8"))
     }
 
     fn check_running(&mut self) -> Result<(), ProgramError> {
@@ -227,7 +254,8 @@ impl Program for ChildProgram {
 
     fn last_error_lines(&mut self) -> Vec<String> {
         self.kill();
-        self.last_error_lines.recv_timeout(REPORT_TIMEOUT).unwrap_or_default()
+        let _ = self.end_of_errors.recv_timeout(REPORT_TIMEOUT);
+        self.error_lines.to_vec()
     }
 }
 
@@ -279,27 +307,4 @@ fn shell(script: &str) -> Command {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script, "sh"]).env_clear();
     command
-}
-
-/// Logs each line of standard error until it ends, and returns the last ones that are not blank.
-fn log_errors(errors: PipeReader) -> Vec<String> {
-    let mut errors = BufReader::new(errors);
-    let mut last = Vec::new();
-    loop {
-        let mut bytes = Vec::new();
-        if let Ok(0) | Err(_) = errors.by_ref().take(MAX_ERROR_LINE_BYTES).read_until(b'\n', &mut bytes) {
-            return last;
-        }
-        let line = escape(String::from_utf8_lossy(&bytes).trim_end());
-        if !line.is_empty() {
-            tracing::info!(event = "program_output", "{line}");
-            if last.len() == REPORTED_ERROR_LINES {
-                last.remove(0);
-            }
-            last.push(excerpt(line.trim_start()));
-        }
-        if !bytes.ends_with(b"\n") {
-            let _ = errors.skip_until(b'\n');
-        }
-    }
 }

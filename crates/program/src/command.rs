@@ -1,5 +1,6 @@
-//! The description of a program's process: its arguments, and the folders that it may and may not use.
+//! The description of a program's process: its arguments, its memory, and the folders that it may and may not use.
 
+use pbft_os::DEFAULT_PROGRAM_MEMORY_BYTES;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,9 @@ pub struct ProgramCommand {
     pub(crate) directory: PathBuf,
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux confines a program"))]
     pub(crate) homes: Vec<PathBuf>,
+    pub(crate) memory_bytes: u64,
+    /// The data folder of the replica, in which it keeps the records of rounds.
+    pub(crate) data: Option<PathBuf>,
     /// All processes of the command share it, so that `go run` compiles only once. A read-only container may have no room for it.
     temporary_folder: Option<Arc<TempDir>>,
 }
@@ -27,8 +31,16 @@ impl ProgramCommand {
             arguments: arguments.to_vec(),
             directory: directory.to_owned(),
             homes: homes.to_vec(),
+            memory_bytes: DEFAULT_PROGRAM_MEMORY_BYTES,
+            data: None,
             temporary_folder: temporary_folder.ok().map(Arc::new),
         }
+    }
+
+    /// The same command for a replica with this data folder, which allows each copy of the program `memory_bytes`.
+    #[must_use]
+    pub fn for_replica(self, data: &Path, memory_bytes: u64) -> Self {
+        Self { memory_bytes, data: Some(data.to_owned()), ..self }
     }
 
     /// The only folder in which the program may write.

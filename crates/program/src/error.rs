@@ -12,9 +12,9 @@ const EXCERPT_CHARS: usize = 200;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProgramError {
-    /// The command has no words.
-    #[error("the program's command is empty")]
-    EmptyCommand,
+    /// The command has no words, as in a tool that was given none.
+    #[error("the cluster had not migrated to rounds, so its program must run these calls again: give --service COMMAND")]
+    NoCommand,
     /// The shell that starts the program could not run.
     #[error("cannot start the program through /bin/sh in the directory {directory}: {source}")]
     Start {
@@ -26,6 +26,20 @@ pub enum ProgramError {
     /// The first line did not come in time.
     #[error("the program sent no hello within {} s: most likely it does not flush its standard output after each line", .0.as_secs())]
     NoHello(Duration),
+    /// The calls were not done in this time.
+    #[error("the program did not answer within {} ms", .0.as_millis())]
+    TooSlow(Duration),
+    /// The program's processes use more than this number of bytes.
+    #[error("the program uses more than {} MiB of memory, the limit that [service] memory_bytes sets", .0 >> 20)]
+    TooMuchMemory(u64),
+    /// The program lacks the version that is in effect.
+    #[error("the program has version {implemented}, but the cluster runs version {needed}: upgrade it")]
+    TooOld {
+        /// The version in the hello.
+        implemented: u32,
+        /// The version in effect.
+        needed: u32,
+    },
     /// The program speaks another version of the protocol.
     #[error("the program speaks protocol {found}, but this build speaks protocol {expected}")]
     OtherProtocol {

@@ -1,6 +1,7 @@
 //! The messages between a replica and its program. Each is one line of JSON, in which unknown fields are ignored.
 
 use crate::error::ProgramError;
+use pbft_message::ClientId;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -17,6 +18,9 @@ pub const MAX_KEYS: usize = 1024;
 pub const MAX_WRITES: usize = 1 << 16;
 /// The most bytes of operations, results, keys and values in one message. They fit a line even if JSON escapes each of them.
 pub const MAX_TEXT_BYTES: usize = 8 << 20;
+
+/// New values by key. `None` removes the key.
+pub type Writes = BTreeMap<String, Option<String>>;
 
 /// A message of the program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +45,18 @@ pub struct Hello {
     pub service: String,
     /// The highest version of the service that the program implements (R22).
     pub version: u32,
+    /// Identifies the program's code, so that operators can compare their copies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
+}
+
+/// A program's question about the state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// See [`FromProgram::Get`].
+    Get(Vec<String>),
+    /// See [`FromProgram::Range`].
+    Range(Range),
 }
 
 /// A range of keys.
@@ -62,9 +78,12 @@ pub struct Done {
     /// One result for each call. In a `read`, `None` means that the call is not a read.
     #[serde(deserialize_with = "null_as_empty")]
     pub results: Vec<Option<CallResult>>,
-    /// The new values by key. `None` removes the key.
+    /// The writes of all calls together.
     #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "BTreeMap::is_empty")]
-    pub writes: BTreeMap<String, Option<String>>,
+    pub writes: Writes,
+    /// The writes of each call instead, if [`Calls::separate_writes`] allows that.
+    #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
+    pub separate_writes: Vec<Writes>,
     /// The outcome would exceed [`MAX_TEXT_BYTES`] or [`MAX_WRITES`], and is left out.
     #[serde(skip_serializing_if = "Not::not")]
     pub too_large: bool,
@@ -111,6 +130,9 @@ pub struct Calls {
     /// The program must first drop all that it has cached.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub forget: bool,
+    /// The program may answer with [`Done::separate_writes`].
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub separate_writes: bool,
     /// The calls, in order.
     pub calls: Vec<Call>,
 }
@@ -145,6 +167,37 @@ impl ToProgram {
     /// The message's line, without a line feed.
     pub fn line(&self) -> String {
         to_line(self)
+    }
+}
+
+impl Calls {
+    /// The line of an `execute` if the calls have a time, and otherwise that of a `read`.
+    pub(crate) fn line(&self) -> String {
+        to_line(&BTreeMap::from([(if self.time.is_some() { "execute" } else { "read" }, self)]))
+    }
+}
+
+impl Done {
+    /// All writes, in the order in which they take effect.
+    pub fn all_writes(&self) -> impl Iterator<Item = (&String, &Option<String>)> + Clone {
+        self.separate_writes.iter().flatten().chain(&self.writes)
+    }
+}
+
+impl Call {
+    /// The calls of these clients. Neighbours from one client share the work of formatting its key.
+    pub(crate) fn list<'a>(operations: impl IntoIterator<Item = (ClientId, &'a str)>) -> Vec<Self> {
+        let mut calls: Vec<Self> = Vec::new();
+        let mut previous = None;
+        for (sender, operation) in operations {
+            let client = match calls.last() {
+                Some(last) if previous == Some(sender) => last.client.clone(),
+                _ => sender.0.to_string(),
+            };
+            previous = Some(sender);
+            calls.push(Self { client, operation: operation.to_owned() });
+        }
+        calls
     }
 }
 

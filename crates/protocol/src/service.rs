@@ -75,9 +75,9 @@ mod on_disk;
 mod queries;
 mod quota;
 mod reads;
+mod rounds;
 mod snapshot;
 mod state_machine;
-mod write_log;
 
 pub use access_control::{AccessControl, AccountMetrics, PolicyRules, PolicySummary, ResultFilter};
 pub use capability::{Capability, CapabilityMut, CapabilityRef};
@@ -91,6 +91,7 @@ pub use on_disk::OnDisk;
 pub use queries::{FetchProgress, FetchStep, Queries};
 pub use quota::{Quota, Usage};
 pub use reads::{Readout, Reads};
+#[doc(hidden)]
+pub use rounds::{Finished, LaterResult, Rounds, RunnerOutput, RunnerSetup, Wake};
 pub use snapshot::{RestoreError, Snapshot, read_chunk};
 pub use state_machine::Service;
-pub use write_log::WriteLog;

@@ -6,17 +6,17 @@ mod clock;
 mod epochs;
 mod messages;
 mod repair;
+mod rounds;
 mod state;
 mod storage;
 
-pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
+pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, RunnerEffects, executor_command};
 
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    ClientId, Message, ReplicaId, RequestState, Revisions, SequenceNumber, StableCertificate, StateReply, Timestamp, Transcript,
-    Verified,
+    ClientId, Message, ReplicaId, RequestState, Revisions, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified, View,
 };
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
@@ -48,6 +48,8 @@ pub struct ExecutionStage<S, D> {
     bandwidth: Bandwidth,
     announced: Announced,
     reporter: Option<Reporter>,
+    /// The view of the last batch.
+    view: View,
 }
 
 impl<S: Service, D: Disk> ExecutionStage<S, D> {
@@ -71,6 +73,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             bandwidth: Bandwidth::LAN,
             announced: Announced { ending: None, ended: None },
             reporter: None,
+            view: View(0),
         }
     }
 
@@ -87,6 +90,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             ExecutorCommand::Execute(ordered) => {
                 self.check_versions()?;
                 let executed = self.executor.execute(&ordered)?;
+                self.view = ordered.view;
                 self.check_storage()?;
                 self.write_excess_chunks(now)?;
                 executed.replies.iter().for_each(|reply| self.reply_limiter.sent(reply, now, self.bandwidth));
@@ -241,11 +245,6 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     pub fn release_older_states(&mut self, now: Duration) {
         self.state_server.prune(now, &mut self.executor);
         self.executor.release_older_states();
-    }
-
-    /// The [transcript](BatchExecutor::take_transcript) of the last batch.
-    pub const fn take_transcript(&mut self) -> Option<Transcript> {
-        self.executor.take_transcript()
     }
 
     /// The last executed sequence number.

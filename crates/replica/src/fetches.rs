@@ -58,6 +58,14 @@ impl<A: Copy + PartialEq> Fetches<A> {
         !self.running.is_empty() || self.waiting.iter().any(|job| job.behind_at != Some(executed))
     }
 
+    /// Lets the fetches for which the service was not ready try again before the next batch.
+    pub fn retry(&mut self, now: Duration) {
+        self.waiting.retain(now, |_, job| {
+            job.behind_at = None;
+            true
+        });
+    }
+
     /// Lets the service do one step of `work`, and returns the answer if that ends a fetch.
     pub fn step(
         &mut self,

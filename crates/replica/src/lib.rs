@@ -50,14 +50,14 @@ pub use backup::{
 pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use erasure::ErasurePolicy;
 pub use execution::{
-    EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, executor_command,
+    EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, RunnerEffects, executor_command,
 };
 #[doc(hidden)]
 pub use fetches::{Fetches, MAX_WAITING_FETCHES};
 pub use forensics::{discard_forensics, keep_for_forensics};
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use needed_snapshot::NeededSnapshot;
-pub use operator::{RejoinError, RepairError, create_learner, repair, withdraw_checkpoints};
+pub use operator::{RejoinError, RepairError, create_learner, repair};
 pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
 pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_successor};

@@ -72,24 +72,3 @@ pub fn repair<D: Disk>(disk: D, identity: &Identity) -> Result<Alarm, RepairErro
         }
     }
 }
-
-/// Lets a replica whose service was corrected replay its batches and sign the resulting states (R9). It withdraws the replica's
-/// checkpoints that are not stable, and ends a halt that its state caused. The replay must still reach every certified state.
-pub fn withdraw_checkpoints<D: Disk>(disk: D, identity: &Identity) -> Result<(), RepairError> {
-    let OpenJournal { mut journal, records, .. } = read_journal(disk, identity)?;
-    let (mut halted, mut last_signed) = (None, None);
-    for record in records {
-        match record {
-            Record::Halted(alarm) => halted = Some(alarm),
-            Record::Repaired => halted = None,
-            Record::Checkpoint(own) => last_signed = last_signed.max(Some(own.sequence)),
-            _ => {}
-        }
-    }
-    if let Some(alarm) = halted.filter(|alarm| !alarm.is_repairable()) {
-        return Err(RepairError::NotOfItsState(alarm));
-    }
-    let records = last_signed.map(Record::Withdrawn).into_iter().chain([Record::Repaired]);
-    journal.commit(&records.map(|record| codec::encode(&record)).collect::<Vec<_>>())?;
-    Ok(())
-}

@@ -3,9 +3,9 @@
 use crate::execution::ExecutionStage;
 use crate::waiting::WaitingList;
 use pbft_crypto::PublicKey;
-use pbft_message::{Read, ReadAnswer};
+use pbft_message::{Epoch, Read, ReadAnswer};
 use pbft_protocol::agreement::ReadBarrier;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{LaterResult, Service};
 use pbft_storage::Disk;
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ pub const MAX_WAITING_READS: usize = 2048;
 const MAX_PER_ASKER: usize = 32;
 /// A read is dropped after this time. Its client has ordered it by then.
 const MAX_WAIT: Duration = Duration::from_secs(5);
+/// After this time, the client of a program's read has pinned a revision, and asks for the result there.
+const MAX_WAIT_FOR_PROGRAM: Duration = Duration::from_secs(2);
 
 /// A read, and the barrier at its arrival.
 #[derive(Clone, Debug)]
@@ -26,26 +28,52 @@ pub struct ArrivedRead {
     pub barrier: ReadBarrier,
 }
 
+/// A read on which the service's program works (R40).
+#[derive(Debug)]
+struct BegunRead {
+    nonce: u64,
+    epoch: Epoch,
+    results: Vec<LaterResult>,
+}
+
 /// The waiting reads. `A` identifies a connection.
 #[derive(Debug)]
-pub struct Reads<A>(WaitingList<A, ArrivedRead>);
+pub struct Reads<A> {
+    arrived: WaitingList<A, ArrivedRead>,
+    begun: WaitingList<A, BegunRead>,
+}
 
 impl<A> Default for Reads<A> {
     fn default() -> Self {
-        Self(WaitingList::new(MAX_WAITING_READS, MAX_PER_ASKER, MAX_WAIT))
+        Self {
+            arrived: WaitingList::new(MAX_WAITING_READS, MAX_PER_ASKER, MAX_WAIT),
+            begun: WaitingList::new(MAX_WAITING_READS, MAX_PER_ASKER, MAX_WAIT_FOR_PROGRAM),
+        }
     }
 }
 
 impl<A: Copy + PartialEq> Reads<A> {
     /// Adds a read at monotonic time `now`.
     pub fn push(&mut self, now: Duration, asker: A, read: ArrivedRead) {
-        self.0.push(now, asker, None, read);
+        self.arrived.push(now, asker, None, read);
     }
 
-    /// Answers the oldest read whose barrier is passed.
+    /// Answers a read for which the program has finished, or else the oldest whose barrier is passed.
     pub fn poll<S: Service, D: Disk>(&mut self, now: Duration, execution: &ExecutionStage<S, D>) -> Option<(A, ReadAnswer)> {
         let executor = execution.executor();
-        let (asker, ArrivedRead { read, peer, barrier }) = self.0.take_first(now, |read| executor.has_passed(read.barrier))?;
-        Some((asker, executor.read(&read, peer, barrier)?))
+        let is_finished = |read: &BegunRead| read.results.iter().all(|result| result.get().is_some());
+        loop {
+            if let Some((asker, BegunRead { nonce, epoch, results })) = self.begun.take_first(now, is_finished) {
+                return Some((asker, executor.finish_read(nonce, epoch, &results)));
+            }
+            let (asker, arrived) = self.arrived.take_first(now, |read| executor.has_passed(read.barrier))?;
+            let ArrivedRead { read, peer, barrier } = arrived;
+            let results = executor.begin_read(&read, peer);
+            if results.is_empty() {
+                return Some((asker, executor.read(&read, peer, barrier)?));
+            }
+            let begun = BegunRead { nonce: read.nonce, epoch: barrier.epoch(), results };
+            self.begun.push(now, asker, executor.account_of(read.client), begun);
+        }
     }
 }

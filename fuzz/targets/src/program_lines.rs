@@ -5,10 +5,12 @@ use crate::allocation::within;
 use pbft_chunkmap::Sizes;
 use pbft_crypto::SecretKey;
 use pbft_message::call::read_only;
-use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters};
+use pbft_message::{Blobs, ClientId, Genesis, Incident, SequenceNumber, ServiceParameters};
 use pbft_program::lines::{FromProgram, ToProgram};
-use pbft_program::{Program, ProgramError, ProgramService};
-use pbft_protocol::service::{Context, GroupedRequest, Groups, OnDisk, Quota, Reads};
+use pbft_program::worker::{Launcher, Worker};
+use pbft_program::{Environment, Program, ProgramError, ProgramService};
+use pbft_protocol::service::{Capabilities, Context, GroupedRequest, OnDisk, Quota, Wake};
+use std::sync::Arc;
 use std::vec::IntoIter;
 
 /// Far below the real limits, so that short inputs reach them.
@@ -19,7 +21,21 @@ const QUOTA_BYTES: u64 = 600;
 const HELLO: &str = r#"{"hello":{"protocol":1,"service":"fuzz","version":1}}"#;
 
 /// A program that sends its lines whatever it is asked, and then ends.
+#[derive(Clone)]
 struct Recital(IntoIter<String>);
+
+/// A cluster that has not migrated exchanges the same lines as a worker does, but needs no thread.
+impl Launcher for Recital {
+    fn start_worker(&self, _service: &str, _wake: Wake) -> Box<dyn Worker> {
+        unreachable!("no runner is started")
+    }
+
+    fn start_inline(&self, _environment: Environment) -> Result<Box<dyn Program>, ProgramError> {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn keep_record(&self, _incident: &Incident, _text: &str) {}
+}
 
 impl Program for Recital {
     fn send(&mut self, line: &str) -> Result<(), ProgramError> {
@@ -48,10 +64,11 @@ pub fn run(data: &[u8]) {
         ..ServiceParameters::default()
     };
     let rounds = lines.len() as u64;
-    if let Ok(mut service) = ProgramService::new(Box::new(Recital(lines.into_iter())), &parameters, Sizes::TINY) {
-        service.set_quota(QUOTA_BYTES);
-        converse(&mut service, rounds);
-    }
+    let mut genesis = Genesis::new("fuzz", parameters, Vec::new());
+    genesis.set_protocol_version(3);
+    let mut service = ProgramService::with_sizes(&genesis, Arc::new(Recital(lines.into_iter())), Sizes::TINY);
+    service.set_quota(QUOTA_BYTES);
+    converse(&mut service, rounds);
 }
 
 fn check_round_trip(line: &str) {
@@ -66,7 +83,7 @@ fn converse(service: &mut ProgramService, rounds: u64) {
     let operations = Blobs::new(&[b"one", b"two"]);
     for round in 1..=rounds {
         let context = Context { client, time: round, sequence: SequenceNumber(round), max_result_bytes: MAX_RESULT_BYTES };
-        let results = service.execute_group(&[GroupedRequest { context, operations: &operations }]);
+        let results = service.as_groups_mut().unwrap().execute_group(&[GroupedRequest { context, operations: &operations }]);
         if service.storage_failure().is_some() {
             return;
         }
@@ -76,7 +93,7 @@ fn converse(service: &mut ProgramService, rounds: u64) {
         assert!(entries.iter().all(|(key, value)| (1..=MAX_KEY_BYTES).contains(&key.len()) && value.len() <= MAX_VALUE_BYTES));
         assert!(service.usage().unwrap().bytes <= QUOTA_BYTES);
 
-        let readout = service.read(client, &Blobs::new(&[read_only(b"three")]), MAX_RESULT_BYTES);
+        let readout = service.as_reads().unwrap().read(client, &Blobs::new(&[read_only(b"three")]), MAX_RESULT_BYTES);
         assert!(readout.results.len() <= 1 && readout.results.iter().all(|result| result.len() <= MAX_RESULT_BYTES));
         assert_eq!(service.entries().unwrap(), entries, "a read has changed the state");
     }

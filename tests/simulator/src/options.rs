@@ -151,6 +151,8 @@ impl Default for Options {
     fn default() -> Self {
         let lies = pbft_byzantine::Strategy::ALL
             .into_iter()
+            // Only runs with a program draw it, because it is honest in all others.
+            .filter(|strategy| *strategy != pbft_byzantine::Strategy::FalseReporter)
             .flat_map(|strategy| [false, true].map(|intermittent| Lie { strategy, intermittent }));
         Self { replicas: None, lies: lies.collect(), faults: Fault::ALL.into(), requests: None }
     }

@@ -234,12 +234,10 @@ mod tests {
 
     #[test]
     fn a_program_gives_the_results_of_sequential_calls_despite_a_liar_crashes_and_a_state_transfer() {
-        for seed in [87, 90] {
-            let outcome = run_program(seed, true);
-            assert_eq!(outcome.violation, None, "seed {seed}");
-            for event in ["strategy:", "crashes", "installed the state"] {
-                assert!(outcome.lines.iter().any(|line| line.contains(event)), "seed {seed} no longer has `{event}`: find another");
-            }
+        let outcome = run_program(97, true);
+        assert_eq!(outcome.violation, None);
+        for event in ["strategy: FalseReporter", "crashes", "installed the state"] {
+            assert!(outcome.lines.iter().any(|line| line.contains(event)), "the seed no longer has `{event}`: find another");
         }
     }
 

@@ -1,8 +1,8 @@
 //! The replicated service that simulated replicas run.
 
-use crate::program::LedgerService;
+use crate::program::LedgerProgram;
 use pbft_chunkmap::Sizes;
-use pbft_message::{SequenceNumber, ServiceParameters};
+use pbft_message::{Genesis, SequenceNumber, ServiceParameters};
 use pbft_protocol::capabilities;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::{KeyValueStore, Operation};
@@ -23,12 +23,12 @@ pub struct TestService {
     pub diverges_at: Option<SequenceNumber>,
 }
 
-/// The service that a genesis names. From `diverges_at` on, its next operation makes an extra write.
-pub fn new_service(parameters: &ServiceParameters, diverges_at: Option<SequenceNumber>) -> Box<dyn Service> {
-    if parameters.program {
-        return Box::new(LedgerService::new(parameters, diverges_at));
+/// The service that a genesis names. From `diverges_at` on, the store's next operation makes an extra write.
+pub fn new_service(genesis: &Genesis, program: LedgerProgram, diverges_at: Option<SequenceNumber>) -> Box<dyn Service> {
+    if genesis.service.program {
+        return Box::new(program.service(genesis));
     }
-    Box::new(TestService { store: new_store(parameters), diverges_at })
+    Box::new(TestService { store: new_store(&genesis.service), diverges_at })
 }
 
 #[deny(clippy::missing_trait_methods)]

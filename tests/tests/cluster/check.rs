@@ -295,7 +295,6 @@ fn a_check_starts_the_program_and_names_it_without_its_secrets() {
 
     edit(script, |text| text.replace("ledger", "auction"));
     let refusal = "pbftd: cannot use the program `env ... sh ledger.sh`: the program is the service \"auction\", but the genesis names \"ledger\"\n";
-    for refused in ["check", "start"].map(run) {
-        assert_eq!((refused.status.code(), str::from_utf8(&refused.stderr).unwrap()), (Some(3), refusal));
-    }
+    let refused = run("check");
+    assert_eq!((refused.status.code(), str::from_utf8(&refused.stderr).unwrap()), (Some(3), refusal));
 }

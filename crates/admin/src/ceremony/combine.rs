@@ -63,7 +63,7 @@ pub struct Founding {
     pub profile: Profile,
     /// The replicated service.
     pub service: ServiceParameters,
-    /// The clients' first rights. Only the store has accounts.
+    /// The clients' first rights. Only the store and programs have accounts.
     pub access: Access,
     /// Whether development keys and Byzantine replicas are allowed.
     pub test_network: bool,

@@ -6,13 +6,15 @@ use pbft_services::kv::{self, ACCESS_STORE_VERSION, is_store};
 /// A genesis requires accounts that nobody could create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "accounts need at least one operator to sign them, and the key-value store: add an operator, or give --open for a cluster in \
+    "accounts need at least one operator to sign them, and the key-value store or a program: add an operator, or give --open for a cluster in \
      which every client may read and erase every key"
 )]
 pub struct ImpossibleAccounts;
 
 pub fn check_accounts(genesis: &Genesis) -> Result<(), ImpossibleAccounts> {
-    if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
+    let has_policy =
+        if genesis.service.program { genesis.allows_rounds() } else { genesis.service_settings().version >= ACCESS_STORE_VERSION };
+    if genesis.has_accounts() && (genesis.operators.is_empty() || !has_policy) {
         return Err(ImpossibleAccounts);
     }
     Ok(())

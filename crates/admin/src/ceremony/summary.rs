@@ -193,6 +193,10 @@ pub fn first_policy(configuration: &Configuration) -> Policy {
 }
 
 fn describe_account(account: &Account) -> String {
+    // Only the founders of a program's cluster write nothing.
+    if account.write.intervals().is_empty() {
+        return format!("The account {} may read the program's whole state.", account.name);
+    }
     let ranges: Vec<String> = account.write.intervals().iter().map(ToString::to_string).collect();
     let quota = rounded_size(account.quota_bytes);
     format!("The account {} starts with {quota}, for {}.", account.name, ranges.join(" and "))

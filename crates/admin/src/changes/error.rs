@@ -340,6 +340,18 @@ pub enum Error {
     /// An edit needs a later version of the store.
     #[error("{}. {UNCHANGED}", StoreError::Unsupported)]
     UnsupportedEdit,
+    /// An edit is about guards or seals, but the cluster runs a program.
+    #[error("a program's state has no guards or sealed ranges, because only the program writes it. {UNCHANGED}")]
+    EditNeedsStore,
+    /// An edit is about calls, but the cluster runs the store.
+    #[error("this cluster replicates the key-value store, which has no calls. {UNCHANGED}")]
+    EditNeedsProgram,
+    /// A program's cluster must migrate to rounds before it can have a policy.
+    #[error(
+        "this program's cluster must migrate first, in two changes: pbft change version --protocol-version 4, and then pbft change \
+         call-time 5s. {UNCHANGED}"
+    )]
+    NotMigrated,
     /// The cluster has no operators.
     #[error("the cluster has no operators, so nobody can sign a policy. {UNCHANGED}")]
     NoPolicySigners,
@@ -453,7 +465,9 @@ impl CodedError for Error {
             | Self::NoInitialState
             | Self::ForeignSuccessor
             | Self::PostedSuccession => (ExitCode::Configuration, "Configuration"),
-            Self::NoState | Self::NoStore(_) => (ExitCode::Configuration, "WrongService"),
+            Self::NoState | Self::NoStore(_) | Self::EditNeedsStore | Self::EditNeedsProgram => {
+                (ExitCode::Configuration, "WrongService")
+            }
             Self::NeedsOperator => (ExitCode::Configuration, "NotAnOperator"),
             Self::Path(error) => error.codes(),
             Self::SignedAlready(_) | Self::OtherSubject(_) => (ExitCode::Io, "Exists"),
@@ -475,6 +489,7 @@ impl CodedError for Error {
             | Self::NothingToChange(_)
             | Self::BadHandOffs(_)
             | Self::UnsupportedEdit
+            | Self::NotMigrated
             | Self::NoPolicySigners
             | Self::BadEdits(_)
             | Self::OtherPolicy(_)

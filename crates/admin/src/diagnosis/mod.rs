@@ -13,5 +13,6 @@ pub mod drain;
 pub mod evidence;
 pub mod observer;
 pub mod postings;
+pub mod programs;
 pub mod status;
 pub mod voters;

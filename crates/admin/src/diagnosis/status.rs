@@ -1,7 +1,9 @@
 //! Finds out whether a quorum of the replicas votes, and whether their state is stable.
 
 use crate::diagnosis::doctor::observation::is_voting;
-use crate::diagnosis::observer::{Observer, ObserverError, QUERY_TIMEOUT, RaisedTimeout, RaisedTimeouts, Reports, accused};
+use crate::diagnosis::observer::{
+    Observer, ObserverError, Programs, QUERY_TIMEOUT, RaisedTimeout, RaisedTimeouts, Reports, accused,
+};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_os::{CodedError, ExitCode};
 use std::collections::BTreeSet;
@@ -18,6 +20,8 @@ pub struct Status {
     pub reports: Reports,
     /// The replicas that report a raised timeout.
     pub raised_timeouts: RaisedTimeouts,
+    /// The unverified state of each replica's program, if the service is one.
+    pub programs: Programs,
     /// The replicas against which there is verified evidence.
     pub proven_faulty: BTreeSet<ReplicaId>,
     /// `None` if the cluster is in order.
@@ -101,7 +105,8 @@ pub async fn collect(observer: &Observer, wait_stable: bool) -> Result<Status, O
     let cause = if problem.is_some() { observer.connection_problem().await } else { None };
     let proven_faulty = accused(&observer.lies(&reports).await);
     let raised_timeouts = timeouts.iter().filter_map(|(id, report)| Some((*id, RaisedTimeout::of(report)?))).collect();
-    Ok(Status { reports, raised_timeouts, proven_faulty, problem, cause })
+    let programs = observer.programs(QUERY_TIMEOUT).await;
+    Ok(Status { reports, raised_timeouts, programs, proven_faulty, problem, cause })
 }
 
 fn problem(reports: &Reports, members: &Genesis, wait_stable: bool) -> Option<Problem> {

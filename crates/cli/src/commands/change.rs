@@ -1,13 +1,14 @@
-//! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
+//! `pbft change`: proposes new parameters, versions, a quota, a time for calls or a threshold (R22).
 
+use crate::commands::account::PolicyOptions;
 use crate::propose::ProposeOptions;
 use pbft_admin::changes::{quota_amendment, with_settings};
 use pbft_admin::options::{parse_quota, quota_range};
 use pbft_message::Amendment;
 use pbft_os::ExitCode;
-use pbft_services::kv::NEWEST_STORE_VERSION;
+use pbft_services::kv::{CALL_MILLIS, NEWEST_STORE_VERSION, PolicyEdit};
 
-/// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.
+/// Change the cluster's parameters, its versions, its quota, a program's time limit, or the number of operators that must sign.
 ///
 /// Like any change, this needs the signatures of k operators.
 #[derive(clap::Args)]
@@ -50,6 +51,18 @@ enum ChangeSubcommand {
         #[command(flatten)]
         options: ProposeOptions,
     },
+    /// Set the time that a program has for one call. A call that takes longer is refused, and has no effect.
+    ///
+    /// In a cluster that was founded with release 0.1.5, the first such change also migrates the program's state into the store. It
+    /// needs protocol version 4.
+    #[command(after_help = "Example:\n  pbft change call-time 10s --post --home net/operator")]
+    CallTime {
+        /// The new time, from 1s to 10m. A new cluster has 5s.
+        #[arg(value_name = "TIME", value_parser = parse_call_time)]
+        millis: u64,
+        #[command(flatten)]
+        options: PolicyOptions,
+    },
     /// Set the number of operators that must sign a change.
     #[command(after_help = "Example:\n  pbft change threshold 2 --post --home net/operator")]
     Threshold {
@@ -72,9 +85,15 @@ impl ChangeCommand {
                 Ok(Amendment::Versions { protocol, service: service.unwrap_or(current.service_version()) })
             }),
             ChangeSubcommand::Quota { bytes, options } => options.run(|current| Ok(quota_amendment(current, bytes)?)),
+            ChangeSubcommand::CallTime { millis, options } => options.run(vec![PolicyEdit::CallTime(millis)]),
             ChangeSubcommand::Threshold { threshold, options } => {
                 options.run(|_| Ok(Amendment::Operators { add: Vec::new(), remove: Vec::new(), threshold }))
             }
         }
     }
+}
+
+fn parse_call_time(text: &str) -> Result<u64, String> {
+    let millis = u64::try_from(pbft_text::duration::parse_time(text)?.as_millis()).ok();
+    millis.filter(|millis| CALL_MILLIS.contains(millis)).ok_or_else(|| "give a time from 1s to 10m".to_owned())
 }

@@ -7,11 +7,11 @@ use pbft_admin::ceremony::profile::Profile;
 use pbft_client::command::client_home::{known_chain, read_client_home};
 use pbft_client::command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, Genesis, ServiceParameters};
+use pbft_message::{ClientId, Genesis};
 use pbft_node::built_in::{ServiceError, listed_names};
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{FormatOption, escape_path, print_text, print_warning};
-use pbft_os::{CommandLine, ExitCode, ServiceConfig, parent_directory};
+use pbft_os::{CommandLine, ExitCode, parent_directory};
 use pbft_protocol::service::Service;
 use pbft_recovery::backup::Fetch;
 use pbft_recovery::successor::{NewReplica, RaisedRevision, Recovery, Source, Successor, describe_loss, raise_revision};
@@ -42,7 +42,8 @@ pub struct Recover {
     /// A directory with the lost cluster's genesis.toml. If it is an operator's home, that operator signs.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: PathBuf,
-    /// The command that starts the service's program, in the current directory. No command is ever taken from a file.
+    /// The command that starts the service's program, in the current directory. Only a cluster that had not migrated to rounds needs
+    /// it. No command is ever taken from a file.
     #[arg(long, value_name = "COMMAND")]
     service: Option<CommandLine>,
     /// Raise the store's revision by exactly this much. By default it jumps to the current time in microseconds, which is above
@@ -125,7 +126,7 @@ impl Recover {
         let chain = known_chain(None, Some(&self.home))?;
         let replicas = self.replicas.iter().map(|file| read_replica(file)).collect::<Result<Vec<_>, _>>()?;
         let genesis = chain.head().genesis().clone();
-        let service = self.start_service(&genesis.service)?;
+        let service = self.new_service(&genesis)?;
         let mut recovery = Recovery::begin(chain, &self.output)?;
         for source in &self.sources {
             if let Some(damage) = self.add(&mut recovery, source, genesis.cluster_id())? {
@@ -142,17 +143,13 @@ impl Recover {
         Ok(Output::new(plan.write(approval, &print_warning)?, raised, &genesis))
     }
 
-    fn start_service(&self, parameters: &ServiceParameters) -> Result<Box<dyn Service>, Failure> {
-        let config = ServiceConfig { command: self.service.clone(), directory: None };
+    fn new_service(&self, genesis: &Genesis) -> Result<Box<dyn Service>, Failure> {
         let homes = [self.sources.as_slice(), std::slice::from_ref(&self.home)].concat();
-        pbft_node::built_in::service(parameters, &config, &homes).map_err(|error| match error {
+        pbft_node::built_in::service_for_replay(genesis, self.service.clone(), &homes).map_err(|error| match error {
             ServiceError::Unknown(_) => Failure::configuration(format!(
                 "only {} are built in: recover {:?} with pbft_replica::Salvage",
                 listed_names(),
-                parameters.name
-            )),
-            ServiceError::NoCommand(name) => Failure::configuration(format!(
-                "the service {name:?} is a program, which must replay the batches: give --service COMMAND"
+                genesis.service.name
             )),
             error => error.into(),
         })

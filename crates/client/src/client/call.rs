@@ -3,11 +3,14 @@
 use super::Client;
 use crate::driver::Command;
 use crate::{ClientError, Reservation};
-use pbft_message::call::{RESULT_TOO_LARGE, refusal_text};
+use pbft_message::call::{BUSY, RESULT_TOO_LARGE, refusal_text};
 use pbft_message::{Blob, Timestamp};
 use std::pin::pin;
+use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
+
+const BUSY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A service's answer to a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,8 +38,15 @@ impl Client {
     /// send it with [`call_at`](Self::call_at) from the start.
     pub async fn call(&self, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
         let operation = operation.as_ref();
-        let result = self.operation(operation.to_vec()).await?.result;
-        self.answer_alone_if_too_large(operation, result).await
+        let began = Instant::now();
+        loop {
+            let result = self.operation(operation.to_vec()).await?.result;
+            // A call that found a program's queue full has not run.
+            if refusal_text(&result) != Some(BUSY) || !self.serves_program() || began.elapsed() >= self.timeout {
+                return self.answer_alone_if_too_large(operation, result).await;
+            }
+            sleep(BUSY_PAUSE).await;
+        }
     }
 
     /// Like [`call`](Self::call), for an operation that only reads. It is not ordered if a quorum answers alike.
@@ -44,11 +54,10 @@ impl Client {
     /// The call never changes the service's state: an operation that could write is refused. See [`read`](Self::read).
     pub async fn call_read(&self, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
         let operation = operation.as_ref();
-        let result = self.read(operation.to_vec()).await?;
-        if refusal_text(&result) != Some(RESULT_TOO_LARGE) {
+        if let Some(result) = self.read_without_ordering(&operation.into()).await? {
             return Ok(result.into());
         }
-        self.answer_alone_if_too_large(&self.as_read(operation).await?, result).await
+        self.call(self.as_read(operation).await?).await
     }
 
     /// Reserves a timestamp for [`call_at`](Self::call_at), so that the caller can record it before anything is sent.

@@ -64,6 +64,12 @@ impl Client {
     }
 
     async fn fetch_now(&self, question: Vec<u8>) -> Option<Blob> {
+        let Fetched::Page { page, .. } = self.fetch_outcome(question).await? else { return None };
+        Some(page)
+    }
+
+    /// Returns `None` if the question is too long, the epoch ends, or the client is closed.
+    pub(super) async fn fetch_outcome(&self, question: Vec<u8>) -> Option<Fetched> {
         if question.len() > MAX_FETCH_BYTES {
             return None;
         }
@@ -99,10 +105,11 @@ impl Client {
             match received {
                 Ok(Some((from, ReplicaMessage::Fetched { answer, .. }))) => {
                     let Some(outcome) = tally.add(from, answer) else { continue };
-                    let Fetched::Page { page, vouchers } = outcome else { return None };
-                    let time = began.elapsed().saturating_sub(distance).checked_div(pages).unwrap_or_default();
-                    self.fetcher.sources.lock().await.record(&plan, vouchers, time);
-                    return Some(page);
+                    if let Fetched::Page { vouchers, .. } = &outcome {
+                        let time = began.elapsed().saturating_sub(distance).checked_div(pages).unwrap_or_default();
+                        self.fetcher.sources.lock().await.record(&plan, vouchers.clone(), time);
+                    }
+                    return Some(outcome);
                 }
                 Err(_) if reserves.is_none() => {
                     asking.repeat().await?;

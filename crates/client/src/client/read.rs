@@ -15,14 +15,24 @@ impl Client {
     /// has no [`read`](pbft_protocol::service::Reads::read), it is ordered in the form [`as_read`](Self::as_read). The result
     /// of an operation that could write is then a [refusal](pbft_message::call::refusal). Concurrent reads share messages.
     ///
+    /// A program's read is not ordered in those cases. The replicas run it at one revision, and f + 1 equal results count.
+    ///
     /// In an unordered result of the key-value store, the store's revision is 0. Entries keep their own revisions.
     pub async fn read(&self, operation: impl Into<Blob>) -> Result<Blob, ClientError> {
         let operation = operation.into();
-        // A program recognises a read only by its mark, whereas other services are asked for the operation itself.
-        let unordered = if self.serves_program() { read_only(&operation).into() } else { operation.clone() };
-        match self.read_unordered(unordered, None).await {
-            Some((result, _)) => Ok(result),
+        match self.read_without_ordering(&operation).await? {
+            Some(result) => Ok(result),
             None => Ok(self.operation(self.as_read(&operation).await?).await?.result),
+        }
+    }
+
+    /// Returns `None` if the operation must be ordered.
+    pub(super) async fn read_without_ordering(&self, operation: &Blob) -> Result<Option<Blob>, ClientError> {
+        // A program recognises a read only by its mark, whereas other services are asked for the operation itself.
+        let unordered = if self.serves_program() { read_only(operation).into() } else { operation.clone() };
+        match self.read_unordered(unordered, None).await {
+            Some((result, _)) => Ok(Some(result)),
+            None => Box::pin(self.read_pinned(operation)).await,
         }
     }
 
@@ -39,7 +49,7 @@ impl Client {
         if is_enforced() { Ok(read_only(operation)) } else { Err(ClientError::ReadCouldWrite) }
     }
 
-    fn serves_program(&self) -> bool {
+    pub(super) fn serves_program(&self) -> bool {
         self.chain().head().genesis().service.program
     }
 

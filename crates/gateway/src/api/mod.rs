@@ -23,10 +23,10 @@ use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
 use crate::login::Logins;
 use crate::mutex::lock;
 use crate::proto::ResponseHeader;
-use pbft_client::Client;
+use pbft_client::{Client, ClientError};
 use pbft_kv::{Error, Retries, Store};
-use pbft_message::call::read_only;
-use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones, is_store};
+use pbft_message::RequestRefusal;
+use pbft_services::kv::{Command, Denial, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones, is_store};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -165,32 +165,39 @@ impl Api {
         self.common.is_store
     }
 
-    /// Fails unless a cluster with another service is available. No operation is known to be harmless to a service in Rust.
-    async fn probe(&self) -> Result<(), Status> {
-        let client = self.store.client();
-        let result = if client.chain().head().genesis().service.program {
-            // This is not UTF-8, so the replicas order and refuse it without asking the program.
-            client.operation(read_only(b"\xff")).await.map(drop)
-        } else {
-            client.wait_for_quorum(client.timeout()).await
-        };
-        result.map_err(|error| to_status(error.into()))
+    /// Whether the service is a program. Once its cluster has migrated to rounds, its state can be read like the store's.
+    pub fn is_program(&self) -> bool {
+        self.store.client().chain().head().genesis().service.program
     }
 
-    /// For another service than the store, all figures are 0.
+    /// For a service without a store, all figures are 0.
     pub async fn store_status(&self) -> Result<StoreStatus, Status> {
-        if !self.is_store() {
-            return Box::pin(self.probe()).await.map(|()| StoreStatus::default());
-        }
-        status_of(self.store.execute(&Command::Status).await.map_err(to_status)?)
+        self.status_from(self.store.execute(&Command::Status)).await
     }
 
     /// Like [`store_status`](Self::store_status), for health checks: it fails unless the cluster orders requests.
     pub async fn ordered_status(&self) -> Result<StoreStatus, Status> {
-        if !self.is_store() {
-            return self.store_status().await;
+        self.status_from(self.store.ordered_status()).await
+    }
+
+    async fn status_from(&self, asking: impl Future<Output = Result<Response, Error>>) -> Result<StoreStatus, Status> {
+        if !self.is_store() && !self.is_program() {
+            // No operation is known to be harmless to a service in Rust.
+            let client = self.store.client();
+            return client
+                .wait_for_quorum(client.timeout())
+                .await
+                .map(|()| StoreStatus::default())
+                .map_err(|error| to_status(error.into()));
         }
-        status_of(self.store.ordered_status().await.map_err(to_status)?)
+        match asking.await {
+            // A program's cluster that has not migrated orders the command as a call, and refuses it.
+            Err(
+                Error::Store(StoreError::Denied(Denial::NotMigrated))
+                | Error::Client(ClientError::Refused(RequestRefusal::ReadOnly)),
+            ) if self.is_program() => Ok(StoreStatus::default()),
+            response => status_of(response.map_err(to_status)?),
+        }
     }
 
     /// The keys that the caller may read.

@@ -11,8 +11,9 @@ use crate::identity::Identity;
 use crate::limits::{MAX_REMEMBERED_ANSWER_BYTES, MIN_IDEMPOTENCY_KEY_LIFETIME};
 use crate::mutex::lock;
 use hyper::Request;
-use pbft_client::{Client, ClientError};
+use pbft_client::{Answer, Client, ClientError};
 use pbft_crypto::Digest;
+use pbft_message::call::NOT_UTF8;
 use pbft_message::{RequestRefusal, codec};
 use pbft_services::kv::is_store;
 use std::collections::HashSet;
@@ -65,6 +66,14 @@ impl Calls {
         self.client.chain().head().genesis().test_network
     }
 
+    /// Fails if the caller is not authenticated, and must be.
+    pub fn check_caller(&self, caller: Option<&Identity>) -> Result<(), Status> {
+        if caller.is_none() && !self.takes_anonymous_calls() {
+            return Err(gateway_error(Code::Unauthenticated, NOT_AUTHENTICATED));
+        }
+        Ok(())
+    }
+
     /// Checks a call's caller, URL and headers, and returns its idempotency key.
     pub fn admit<B>(&self, request: &Request<B>, caller: Option<&Identity>) -> Result<Option<IdempotencyKey>, Status> {
         // A call would pass by the store's logins and seals.
@@ -73,9 +82,7 @@ impl Calls {
                 "this cluster's service is the key-value store, which takes no calls: use etcd's API, such as POST /v3/kv/put";
             return Err(gateway_error(Code::Unimplemented, message));
         }
-        if caller.is_none() && !self.takes_anonymous_calls() {
-            return Err(gateway_error(Code::Unauthenticated, NOT_AUTHENTICATED));
-        }
+        self.check_caller(caller)?;
         if request.uri().query().is_some_and(|query| !query.is_empty()) {
             let message = r#"a call takes no query string: put everything in the body, as in {"operation": "total", "read": true}"#;
             return Err(gateway_error(Code::InvalidArgument, message));
@@ -90,6 +97,10 @@ impl Calls {
         drop(body);
         let is_read = request.read;
         let operation = request.into_operation()?;
+        // The replicas would take other bytes for a command of the store, which would pass by the gateway's logins.
+        if self.client.chain().head().genesis().service.program && str::from_utf8(&operation).is_err() {
+            return Ok(encode_answer(&Answer::Refused(NOT_UTF8.to_owned())));
+        }
         let answer = match key {
             None if is_read => self.client.call_read(operation).await,
             None => self.client.call(operation).await,

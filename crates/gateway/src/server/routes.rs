@@ -16,7 +16,7 @@ use crate::{snapshot, watch};
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 use std::sync::Arc;
-use tonic::Code;
+use tonic::{Code, Status};
 
 /// Answers an HTTP request.
 pub async fn respond(
@@ -44,11 +44,12 @@ pub async fn respond(
     if method.service == CALLS {
         return Box::pin(respond_to_call(method, request, connection, shared)).await;
     }
-    if !shared.api.is_store() && method.service != HEALTH {
-        let status = gateway_error(Code::Unimplemented, "this cluster's service is not the key-value store: use POST /v1/call");
+    let identity = connection.identity.get();
+    if method.service != HEALTH
+        && let Err(status) = check_store(shared.as_ref(), identity)
+    {
         return Call::new(method, request, connection, shared).fail(&status).await;
     }
-    let identity = connection.identity.get();
     let base = if identity.is_some() { &shared.api } else { &shared.anonymous };
     let user = identity.and_then(Identity::holder).and_then(Holder::user);
     let mut api = shared.api.for_caller(base, request.headers(), user);
@@ -161,4 +162,15 @@ async fn respond_to_auth(name: &str, call: Call, api: &Api) -> Response<Body> {
 
 async fn unimplemented(call: Call) -> Response<Body> {
     call.fail(&gateway_error(Code::Unimplemented, "the gateway does not implement this call: see docs/use/etcd.md")).await
+}
+
+/// Fails unless this caller may use etcd's API. A program's state is as private as its calls.
+fn check_store(shared: &Shared, caller: Option<&Identity>) -> Result<(), Status> {
+    if shared.api.is_store() {
+        Ok(())
+    } else if shared.api.is_program() {
+        shared.calls.check_caller(caller)
+    } else {
+        Err(gateway_error(Code::Unimplemented, "this cluster's service is not the key-value store: use POST /v1/call"))
+    }
 }

@@ -77,7 +77,7 @@ async fn ask(
     }
     let members = configuration.amended();
     // Store version 1 has no events. Just after the switch from it, a lagging replica and a liar may still say so.
-    let is_credible = |agreement: &Agreement| *agreement != Agreement::Unsupported || configuration.service_version() < 2;
+    let is_credible = |agreement: &Agreement| *agreement != Agreement::Unsupported || configuration.store_version() < 2;
     let mut open = OpenQuestion { answers: client.query_service(question.encode()).await?, is_answered: false };
     let mut tally = WatchTally::new(question.from, members.weak_quorum(), members.quorum());
     let mut agreement = None;

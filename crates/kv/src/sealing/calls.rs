@@ -83,7 +83,7 @@ impl Store {
 
     /// The newest format of sealed values that the cluster accepts, as far as the client knows.
     pub(super) fn sealed_format(&self) -> SealedFormat {
-        SealedFormat::newest_in(self.client().chain().head().service_version())
+        SealedFormat::newest_in(self.client().chain().head().store_version())
     }
 
     pub(super) fn secret(&self, id: SecretId) -> Result<Option<Arc<Secret>>, SealError> {

@@ -9,7 +9,7 @@ use pbft_services::kv::{
 /// Every seal that the operators have approved, oldest first. The read is ordered, so it is only for rare cases.
 pub(super) async fn earlier_seals(client: &Client) -> Result<Vec<SealedRange>, Error> {
     let mut seals = Vec::new();
-    let mut next = (client.chain().head().service_version() >= SEALING_STORE_VERSION).then(Default::default);
+    let mut next = (client.chain().head().store_version() >= SEALING_STORE_VERSION).then(Default::default);
     while let Some(from) = next {
         let query = RegisterQuery { from, ..RegisterQuery::new(RegisterScope::Cluster) };
         let accepted = client.request(vec![Command::Register(query).encode()]).await.map_err(without_timestamp)?;

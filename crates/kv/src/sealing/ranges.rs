@@ -201,7 +201,7 @@ async fn renew(client: Client, latest: Arc<Latest>, mut asked_at: Moment) {
 
 /// Returns `None` if the question must be ordered.
 async fn ask(client: &Client) -> Result<Option<SealedRanges>, Error> {
-    let has_ranges = || client.chain().head().service_version() >= SEALING_STORE_VERSION;
+    let has_ranges = || client.chain().head().store_version() >= SEALING_STORE_VERSION;
     // The cluster may have switched its version since this client last heard from it.
     if !has_ranges() && !client.confirm_chain(client.timeout().min(QUORUM_WAIT)).await {
         return Ok(None);

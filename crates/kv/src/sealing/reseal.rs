@@ -61,7 +61,7 @@ impl Store {
 
     /// Whether a resealed value stays charged to its account.
     pub(super) fn keeps_payers(&self) -> bool {
-        self.client().chain().head().service_version() >= PURGE_STORE_VERSION
+        self.client().chain().head().store_version() >= PURGE_STORE_VERSION
     }
 
     async fn reseal_key(&self, range: &SealedRange, mut entry: Entry) -> Result<Outcome, Error> {

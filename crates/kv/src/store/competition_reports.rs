@@ -31,7 +31,7 @@ impl Store {
     }
 
     async fn send_report(&self) {
-        if self.client.chain().head().service_version() >= COMPETITION_STORE_VERSION {
+        if self.client.chain().head().store_version() >= COMPETITION_STORE_VERSION {
             // The report has a request of its own, so that it does not wait for the slow command's. The next makes up for a failure.
             let _ = self.send(Command::Compete.encode(), true).await;
         }

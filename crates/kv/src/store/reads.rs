@@ -61,12 +61,12 @@ impl Store {
     /// An attempt that the replicas are sure to decline would cost a round trip, and spoil the reads behind it.
     fn may_read_reports(&self) -> bool {
         let chain = self.client.chain();
-        chain.head().service_version() >= UNORDERED_REPORTS_STORE_VERSION && !chain.head().is_operator(self.client.id())
+        chain.head().store_version() >= UNORDERED_REPORTS_STORE_VERSION && !chain.head().is_operator(self.client.id())
     }
 
     fn encode_key_read(&self, command: &Command) -> Vec<u8> {
         let invocation = self.encode(command);
-        if self.client.chain().head().service_version() < DEFERRAL_STORE_VERSION {
+        if self.client.chain().head().store_version() < DEFERRAL_STORE_VERSION {
             return invocation;
         }
         // On long links, the round trip of a fetch costs more than the copies of any result that fits into an answer.

@@ -99,6 +99,11 @@ impl Configuration {
         self.service.version
     }
 
+    /// The version of the store, if the service has one.
+    pub fn store_version(&self) -> u32 {
+        self.amended.store_version(self.service.version)
+    }
+
     /// The service version and the quota.
     pub const fn service_settings(&self) -> ServiceSettings {
         self.service

@@ -32,7 +32,8 @@ pub fn choose(text: &str) -> Result<Choice, ServiceError> {
         return Err(ServiceError::ReservedName(hello.service));
     }
     let parameters = ServiceParameters { name: hello.service, program: true, ..ServiceParameters::default() };
-    Ok(Choice { parameters, config: ServiceConfig { command: Some(command), directory: Some(directory) } })
+    let config = ServiceConfig { command: Some(command), directory: Some(directory), ..ServiceConfig::default() };
+    Ok(Choice { parameters, config })
 }
 
 /// The help of `--service`.

@@ -7,5 +7,5 @@ mod table;
 
 pub use choice::{Choice, choice_help, choose};
 pub use error::ServiceError;
-pub use home::service;
+pub use home::{service, service_for_replay, try_program};
 pub use table::{BuiltIn, Constructor, SERVICES, UnknownService, constructor, listed_names, names};

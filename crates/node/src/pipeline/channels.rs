@@ -52,8 +52,8 @@ pub enum ExecutorMessage {
 pub enum ExecutorReport {
     Execution(FromExecutor),
     Epoch(EpochNotice),
-    /// This replica's clock report, to be ordered (R25).
-    Clock(Box<Verified<Signed<Request>>>),
+    /// This replica's report of its clock (R25) or of a round (R40), to be ordered.
+    Request(Box<Verified<Signed<Request>>>),
 }
 
 /// Queues a client's query for the executor. A quarter of the queue is reserved for replicas (R19). If the rest is full, the

@@ -218,7 +218,7 @@ impl Core {
                 ExecutorReport::Execution(report) => report.deliver(&mut self.replica, self.clock.now()),
                 ExecutorReport::Epoch(notice) => notice.deliver(&mut self.replica, self.clock.now()),
                 // A refused report is followed by another.
-                ExecutorReport::Clock(report) => _ = self.replica.handle_request(self.clock.now(), *report),
+                ExecutorReport::Request(report) => _ = self.replica.handle_request(self.clock.now(), *report),
             }
         }
         for message in self.from_replicas.try_iter().take(BURST).collect::<Vec<_>>() {

@@ -14,7 +14,6 @@ use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::{SnapshotWriter, StableState};
 use crate::pipeline::time_slice::{QuestionTurns, TimeSlice};
-use crate::pipeline::transcripts::TranscriptWriter;
 use crate::shared::executor_state::ExecutorState;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::publisher::Publisher;
@@ -25,7 +24,7 @@ use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
 use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
-use pbft_replica::{ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, keep_for_forensics};
+use pbft_replica::{ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, RunnerEffects, keep_for_forensics};
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -45,7 +44,7 @@ pub struct ExecutionThread {
     pub reports: Sender<ExecutorReport>,
     pub core: CoreRunner,
     pub ready: ReadySigner,
-    /// Verifies this replica's own clock reports.
+    /// Verifies this replica's own reports.
     pub authenticator: Authenticator,
     pub queries: QueryServer,
     pub fetches: FetchServer,
@@ -57,7 +56,6 @@ pub struct ExecutionThread {
     pub forensics: FileDisk,
     /// The identity recorded in a saved diverged state.
     pub owner: Identity,
-    pub transcripts: TranscriptWriter,
     pub access: Arc<AccessList>,
     pub state: Publisher<ExecutorState>,
     pub meters: Arc<Meters>,
@@ -119,6 +117,7 @@ impl ExecutionThread {
             while let Some(notice) = self.execution.poll_epoch() {
                 self.report(ExecutorReport::Epoch(notice));
             }
+            self.poll_runner();
             // Neither the watchdog nor the meters should count the core's turn against the executor.
             drop(watch);
             if !self.reports.is_empty() {
@@ -134,7 +133,7 @@ impl ExecutionThread {
                 turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads || has_fetches);
             }
             if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
-                self.report(ExecutorReport::Clock(Box::new(report)));
+                self.report(ExecutorReport::Request(Box::new(report)));
             }
             self.report_disk_space();
             self.report_usage();
@@ -171,6 +170,20 @@ impl ExecutionThread {
         if !is_ordinary {
             self.core.wake();
         }
+    }
+
+    /// Lets a program's runner work, and passes on its report.
+    fn poll_runner(&mut self) {
+        let now = self.clock.now();
+        let RunnerEffects { report, has_read } = self.execution.poll_runner(now, &self.authenticator, &self.ready.key);
+        if let Some(report) = report {
+            // The core runs for it on this thread, as for an ordinary batch.
+            let _ = self.reports.send(ExecutorReport::Request(Box::new(report)));
+        }
+        if has_read {
+            self.fetches.retry(now.monotonic);
+        }
+        self.state.set_program_obstacle(self.execution.program_obstacle());
     }
 
     fn report_usage(&mut self) {
@@ -229,9 +242,6 @@ impl ExecutionThread {
             self.meters.add_cpu_time(Stage::Execute, cpu.lap());
         }
         effects.into_iter().for_each(|effect| self.apply(effect));
-        if let Some(transcript) = self.execution.take_transcript() {
-            self.transcripts.append(&transcript);
-        }
         self.meters.add_cpu_time(Stage::Codec, cpu.lap());
         Ok(())
     }
@@ -309,5 +319,6 @@ fn next_timeout(execution: &Execution, clock: Clock) -> Duration {
     let now = clock.now();
     let timer = execution.poll_timeout().map(|deadline| deadline.saturating_sub(now.monotonic));
     let shortest = timer.into_iter().chain(execution.clock_report_timeout(now)).min();
-    shortest.unwrap_or(Duration::MAX).clamp(Duration::from_millis(1), Duration::from_secs(1))
+    let of_runner = execution.runner_timeout().map_or(Duration::MAX, |deadline| deadline.saturating_sub(now.monotonic));
+    shortest.unwrap_or(Duration::MAX).clamp(Duration::from_millis(1), Duration::from_secs(1)).min(of_runner)
 }

@@ -9,6 +9,7 @@ use pbft_message::Fetch;
 use pbft_network::ConnectionId;
 use pbft_protocol::service::FetchProgress;
 use pbft_replica::{Fetches, MAX_WAITING_FETCHES};
+use std::time::Duration;
 
 /// A client's connection, with its transport key.
 #[derive(Clone, Copy, PartialEq)]
@@ -27,6 +28,11 @@ impl FetchServer {
     pub fn new() -> (Sender<(Asker, Fetch)>, Self) {
         let (sender, arrivals) = bounded(MAX_WAITING_FETCHES);
         (sender, Self { arrivals, fetches: Fetches::default() })
+    }
+
+    /// See [`Fetches::retry`].
+    pub fn retry(&mut self, now: Duration) {
+        self.fetches.retry(now);
     }
 
     /// Works for one slice. Returns whether work may be left.

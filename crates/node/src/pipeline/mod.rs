@@ -20,5 +20,4 @@ pub mod sender;
 pub mod service_queries;
 pub mod snapshot;
 mod time_slice;
-pub mod transcripts;
 pub mod turns;

@@ -36,22 +36,16 @@ pub enum Command {
         #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
         log_format: LogFormat,
     },
-    /// Repair a stopped replica whose state diverged. Its next start fetches the certified state, or computes its state again.
-    #[command(after_help = "Examples:\
-            \n  pbftd repair --from-certificate --home net/replica-0\
-            \n  pbftd repair --replay --home net/replica-0")]
+    /// Repair a stopped replica whose state diverged. Its next start fetches the certified state.
+    #[command(after_help = "Example:\n  pbftd repair --from-certificate --home net/replica-0")]
     Repair {
         /// The replica's home and address overrides.
         #[command(flatten)]
         home: HomeArguments,
         /// Replace the state of a halted replica with that of the newest stable checkpoint. It votes again once that state is on
         /// disk. Its earlier votes are kept, and the diverged state stays in data/.
-        #[arg(long, required_unless_present = "replay")]
+        #[arg(long, required = true)]
         from_certificate: bool,
-        /// Execute the journal's batches again, after a service that was not deterministic has been corrected. The replica withdraws
-        /// its checkpoints that are not stable, and signs the new states.
-        #[arg(long, conflicts_with = "from_certificate")]
-        replay: bool,
     },
     /// Query `/readyz` of a running replica. Exits with 0 if it is ready; otherwise prints the reason and exits with 1. Meant for
     /// containers without curl.

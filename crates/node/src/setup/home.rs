@@ -58,9 +58,9 @@ impl Home {
 
     /// The `[service]` table of `config.toml`. The result always has a directory, which starts from the home.
     pub fn service(&self) -> ServiceConfig {
-        let ServiceConfig { command, directory } = self.config.service.clone();
-        let directory = directory.map_or_else(|| self.path.clone(), |directory| self.path.join(directory));
-        ServiceConfig { command, directory: Some(directory) }
+        let config = self.config.service.clone();
+        let directory = config.directory.as_ref().map_or_else(|| self.path.clone(), |directory| self.path.join(directory));
+        ServiceConfig { directory: Some(directory), ..config }
     }
 
     /// The directory that holds the journal and the snapshots.

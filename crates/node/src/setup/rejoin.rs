@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 /// The subdirectory of `data/` in which a learner's journal is built before it is moved into place.
 const STAGING_DIRECTORY: &str = "rejoin";
 
-/// An error from [`rejoin()`], [`repair`] or [`withdraw_checkpoints`].
+/// An error from [`rejoin()`] or [`repair`].
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
     /// The replica still has a journal.
@@ -141,13 +141,4 @@ pub fn repair(home: &Home) -> Result<String, OperatorError> {
     let path = home.data();
     let repaired = pbft_replica::repair(FileDisk::open(&path)?, &home.data_identity()?);
     repaired.map(|alarm| alarm.to_string()).map_err(|source| OperatorError::Repair { path, source })
-}
-
-/// Prepares a stopped replica for a corrected service: its next start replays its batches, and signs the checkpoints that are not
-/// stable again (R9).
-pub fn withdraw_checkpoints(home: &Home) -> Result<(), OperatorError> {
-    home.check_data()?;
-    let path = home.data();
-    let withdrawn = pbft_replica::withdraw_checkpoints(FileDisk::open(&path)?, &home.data_identity()?);
-    withdrawn.map_err(|source| OperatorError::Repair { path, source })
 }

@@ -1,7 +1,7 @@
 //! The figures of the service's state, as the executor thread publishes them.
 
 use crate::shared::publisher::{Publisher, lock};
-use pbft_message::{Revisions, SequenceNumber};
+use pbft_message::{ProgramObstacle, Revisions, SequenceNumber};
 use pbft_protocol::service::AccountMetrics;
 use pbft_storage::ChunkCounts;
 use std::sync::Mutex;
@@ -16,6 +16,7 @@ pub struct ExecutorState {
     last_purge: AtomicU64,
     revisions: Mutex<Revisions>,
     transfer_waits: AtomicBool,
+    program_obstacle: Mutex<Option<ProgramObstacle>>,
 }
 
 impl ExecutorState {
@@ -42,6 +43,10 @@ impl ExecutorState {
         *lock(&self.revisions)
     }
 
+    pub fn program_obstacle(&self) -> Option<ProgramObstacle> {
+        *lock(&self.program_obstacle)
+    }
+
     /// Whether state transfer waits for free space.
     pub fn transfer_waits(&self) -> bool {
         self.transfer_waits.load(Ordering::Relaxed)
@@ -55,6 +60,10 @@ impl Publisher<ExecutorState> {
 
     pub fn set_accounts(&self, accounts: Vec<AccountMetrics>) {
         *lock(&self.accounts) = accounts;
+    }
+
+    pub fn set_program_obstacle(&self, obstacle: Option<ProgramObstacle>) {
+        *lock(&self.program_obstacle) = obstacle;
     }
 
     pub fn set_executed(&self, sequence: SequenceNumber) {

@@ -186,6 +186,7 @@ impl Inspector {
             is_damaged: self.readers.snapshots.is_damaged(),
             stall: self.readers.watchdog.stall(Instant::now()),
             slow_signer: self.slow_signer(),
+            program_obstacle: self.readers.executor.program_obstacle(),
         };
         inputs.unready()
     }

@@ -4,6 +4,7 @@ use crate::shared::core_status::{ReplicaStatus, StatusDetails};
 use crate::shared::lag::Lag;
 use crate::shared::watchdog::{STALL_TIMEOUT, Stall, Worker};
 use crate::telemetry::slow_signer::SlowSigner;
+use pbft_message::ProgramObstacle;
 use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ pub struct ReadinessInputs<'a> {
     /// A stall that the watchdog has found.
     pub stall: Option<Stall>,
     pub slow_signer: Option<SlowSigner>,
+    pub program_obstacle: Option<ProgramObstacle>,
 }
 
 /// The reason why a replica is not ready.
@@ -55,6 +57,8 @@ pub enum Unready {
     PossiblyBehind,
     #[error("{0}")]
     SlowSigner(SlowSigner),
+    #[error("it votes, but runs no calls: {0}")]
+    Program(ProgramObstacle),
 }
 
 impl Unready {
@@ -75,12 +79,13 @@ impl Unready {
             Self::Damaged(_) => "damaged",
             Self::Behind { .. } | Self::PossiblyBehind => "behind",
             Self::SlowSigner(_) => "slow_signer",
+            Self::Program(_) => "program",
         }
     }
 }
 
 /// The names of all reasons.
-pub const REASONS: [&str; 13] = [
+pub const REASONS: [&str; 14] = [
     "starting",
     "still",
     "snapshot_stalled",
@@ -94,6 +99,7 @@ pub const REASONS: [&str; 13] = [
     "damaged",
     "behind",
     "slow_signer",
+    "program",
 ];
 
 impl ReadinessInputs<'_> {
@@ -134,7 +140,7 @@ impl ReadinessInputs<'_> {
         match lag {
             Lag::Unknown => Some(Unready::PossiblyBehind),
             Lag::Behind(goal) => Some(Unready::Behind { executed: progress.executed.0, goal: goal.0 }),
-            Lag::KeepsUp if self.status.appears_active() => None,
+            Lag::KeepsUp if self.status.appears_active() => self.program_obstacle.map(Unready::Program),
             Lag::KeepsUp => Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 }),
         }
     }
@@ -214,6 +220,7 @@ mod tests {
             is_damaged: false,
             stall: None,
             slow_signer: None,
+            program_obstacle: None,
         };
         change(&mut status, &mut details, &mut inputs);
         ReadinessInputs { status: &status, details: Some(&details), ..inputs }.unready()
@@ -316,6 +323,7 @@ mod tests {
             Unready::Damaged(0),
             Unready::Behind { executed: 1, goal: 2 },
             Unready::SlowSigner(SlowSigner(STALLED)),
+            Unready::Program(ProgramObstacle::Starting),
         ];
         assert_eq!(all.map(Unready::name), REASONS);
         assert!(all.iter().all(|reason| reason.to_string().contains(' ')));

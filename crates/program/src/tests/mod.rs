@@ -1,5 +1,10 @@
-//! Tests of the adapter, with a program in this process and with shell scripts.
+//! Tests of programs that need no network.
 
-mod adapter;
 mod child;
+mod cluster;
 mod fixture;
+mod format_1;
+mod migration;
+mod reads;
+mod reports;
+mod rounds;

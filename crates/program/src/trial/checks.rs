@@ -55,10 +55,10 @@ fn check_protocol(report: &mut Report, subject: &Subject, calls: &[ScriptCall]) 
     let reads = session.read(&probes).and_then(|()| session.read(calls));
     report.add("read", reads.map(|()| "answers reads without writing"))?;
 
-    session.controls().always_forgets = true;
+    session.always_forgets = true;
     report.add("forget", exchange(&mut session, &probes).map(|()| "accepts the order to drop its cache"))?;
 
-    session.controls().adds_fields = true;
+    session.program.adds_fields = true;
     let extended = exchange(&mut session, &probes).and_then(|()| session.read(calls));
     report.add("fields", extended.map(|()| "ignores fields that it does not know"))
 }

@@ -5,8 +5,7 @@ use super::script::ScriptCall;
 use super::session::{Effects, Session, has_failed};
 use super::supervised::Subject;
 use crate::environment::Environment;
-use crate::lines::CallResult;
-use crate::state::Writes;
+use crate::lines::{CallResult, Writes};
 use std::time::Duration;
 
 /// Maximum number of processes in the first run. Each starts without the variables of the one before.
@@ -34,15 +33,17 @@ impl<'a> Baseline<'a> {
     pub fn record(subject: &'a Subject, calls: &'a [ScriptCall]) -> Result<Self, Fault> {
         let calls_per_process = calls.len().div_ceil(MAX_PROCESSES);
         let mut session = Session::start(subject)?;
-        session.controls().always_forgets = true;
+        session.always_forgets = true;
         let mut groups = Vec::new();
         let mut positions = 0..calls.len();
         let mut kept_bytes = 0_usize;
-        for (batch, calls) in (1..).zip(split(calls)) {
+        for (round, calls) in (1..).zip(split(calls)) {
             let mut outcomes = Vec::new();
             for (call, position) in calls.iter().zip(&mut positions) {
-                session.controls().restarts = position > 0 && position.is_multiple_of(calls_per_process);
-                let outcome = session.execute_alone(batch, call)?;
+                if position > 0 && position.is_multiple_of(calls_per_process) {
+                    session.restart()?;
+                }
+                let outcome = session.execute_alone(round, call)?;
                 if has_failed(&outcome.result) {
                     return Err(session.explain_failure().at_line(call.line));
                 }
@@ -85,20 +86,20 @@ impl<'a> Baseline<'a> {
         if let Some((_, difference)) = self.repeat(&mut session, None)? {
             return Err(Fault::Differs(difference));
         }
-        session.empty_state()?;
+        session.empty_state();
         self.repeat(&mut session, None)?.map_or(Ok(()), |(_, difference)| Err(Fault::Remembers(difference)))
     }
 
     /// The first difference, with the index of its group. The group `apart` is the last, and its calls are sent alone.
     fn repeat(&self, session: &mut Session, apart: Option<usize>) -> Result<Option<(usize, Box<Difference>)>, Fault> {
         let mut state = Writes::new();
-        for (batch, (index, group)) in (1..).zip(self.groups.iter().enumerate()) {
+        for (round, (index, group)) in (1..).zip(self.groups.iter().enumerate()) {
             let line = group.calls.first().map_or(0, |call| call.line);
             session.read(group.calls)?;
             let difference = if apart == Some(index) || group.calls.len() == 1 {
-                group.compare_apart(session, batch)?
+                group.compare_apart(session, round)?
             } else {
-                let effects = session.execute(batch, group.calls).map_err(|fault| fault.at_line(line))?;
+                let effects = session.execute(round, group.calls).map_err(|fault| fault.at_line(line))?;
                 group.compare_together(&effects, &state)
             };
             if difference.is_some() || apart == Some(index) {
@@ -115,9 +116,9 @@ impl Group<'_> {
         self.outcomes.iter().flat_map(|outcome| outcome.writes.clone()).collect()
     }
 
-    fn compare_apart(&self, session: &mut Session, batch: u64) -> Result<Option<Difference>, Fault> {
+    fn compare_apart(&self, session: &mut Session, round: u64) -> Result<Option<Difference>, Fault> {
         for (call, first) in self.calls.iter().zip(&self.outcomes) {
-            let second = session.execute_alone(batch, call)?;
+            let second = session.execute_alone(round, call)?;
             if second != *first {
                 return Ok(Some(difference(call, first, second)));
             }

@@ -1,4 +1,4 @@
-//! Tests a program without a cluster, through the adapter that a replica uses.
+//! Tests a program without a cluster, through the exchange of lines and the limits that a replica uses.
 //!
 //! `checks` lists the checks, `script` reads a file of calls, and `comparison` runs those calls twice. A `session` is one state with
 //! the program that works on it, and `supervised` is that program's process.

@@ -2,7 +2,7 @@
 
 use crate::error::ProgramError;
 use crate::lines::CallResult;
-use crate::state::Writes;
+use crate::lines::Writes;
 use serde::Serialize;
 use std::time::Duration;
 

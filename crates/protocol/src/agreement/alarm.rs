@@ -15,8 +15,7 @@ pub enum Alarm {
     /// Replay after a restart produced a state other than the one signed before. Voting stops (R9).
     #[error(
         "the state replayed at {0} differs from the one signed before: this replica stops voting. Keep a copy of data/ for \
-         forensics, find the cause, then have it fetch the certified state: pbftd repair --from-certificate. If the service was \
-         corrected, run pbftd repair --replay instead"
+         forensics, find the cause, then have it fetch the certified state: pbftd repair --from-certificate"
     )]
     ReplayDiffers(SequenceNumber),
     /// Valid certificates contradict each other, so more than f replicas are faulty. Voting stops (R12).

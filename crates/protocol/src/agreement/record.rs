@@ -49,7 +49,7 @@ pub enum Record {
     /// The epoch has the fast path (R31). An earlier build's `pbft recover` would skip its votes and fast certificates, and lose their
     /// batches without a word. It cannot decode this record, so it refuses the journal instead.
     FastPath,
-    /// The operator corrected the service, and withdrew this replica's earlier checkpoints up to this sequence number (R9).
+    /// The operator withdrew this replica's earlier checkpoints up to this sequence number. Only release 0.1.5 wrote it.
     Withdrawn(SequenceNumber),
 }
 

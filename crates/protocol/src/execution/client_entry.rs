@@ -31,7 +31,7 @@ pub(crate) struct Remembered {
     pub(crate) sequence: SequenceNumber,
     /// Its index in the batch.
     pub(crate) index: u32,
-    /// One result per operation, or `None` after eviction. A request has at least one operation, so an empty list marks a write by
+    /// One result per operation, or `None` while it is queued (R40) and after eviction. A request has at least one operation, so an empty list marks a write by
     /// a read-only client, which was refused for good.
     pub(crate) results: Option<Blobs>,
 }

@@ -124,8 +124,8 @@ impl ClientTable {
         }
     }
 
-    /// Records a request for which [`decide`](Self::decide) returned [`Decision::Execute`], and evicts the oldest results if the
-    /// cache exceeds its limit. Does nothing for an unknown client.
+    /// Records a request for which [`decide`](Self::decide) returned [`Decision::Execute`], or the results of a queued one. It evicts
+    /// the oldest results if the cache exceeds its limit. Does nothing for an unknown client.
     pub(crate) fn remember(&mut self, client: ClientId, timestamp: Timestamp, executed: Remembered) {
         let limit = self.requests_in_flight;
         let Some(requests) = self.requests_mut(client) else { return };

@@ -8,7 +8,7 @@ mod groups;
 mod organisation;
 mod policy_clients;
 mod reads;
-mod recording;
+mod rounds;
 mod withdrawals;
 
 use super::checkpoints::Checkpoints;
@@ -19,19 +19,19 @@ use super::cluster_state::ClusterState;
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
 use super::merkle::MerkleTree;
-use super::recent_batches::RecentBatches;
 use super::server::Server;
 use super::service_setup::{configure, set_first_policy};
 use super::window::RequestWindow;
 use crate::service::{
-    AccessControl, Capabilities, ClockReading, Context, OnDisk, Quota, RestoreError, Service, Snapshot, Usage, read_chunk,
+    AccessControl, Capabilities, Capability, ClockReading, Context, OnDisk, Quota, RestoreError, Service, Snapshot, Usage,
+    read_chunk,
 };
 use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    BATCHES_QUESTION, Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus,
-    Domain, Epoch, FetchState, Genesis, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate,
-    StateReply, Timestamp, Transcript, Verified, View,
+    Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus, Domain, Epoch,
+    FetchState, Genesis, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp,
+    Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -78,8 +78,6 @@ pub struct BatchExecutor<S> {
     local: FrozenState,
     checkpoints: Checkpoints,
     server: Server,
-    recent: RecentBatches,
-    transcript: Option<Transcript>,
     last_purge: Option<SequenceNumber>,
 }
 
@@ -187,8 +185,6 @@ impl<S: Service> BatchExecutor<S> {
             local,
             checkpoints,
             server,
-            recent: RecentBatches::default(),
-            transcript: None,
             last_purge: None,
         }
     }
@@ -207,9 +203,6 @@ impl<S: Service> BatchExecutor<S> {
             return Err(OutOfOrder { asked: ordered.sequence, expected });
         }
         let replies = ordered.body.as_ref().map(|batch| self.execute_batch(ordered, batch)).unwrap_or_default();
-        if let Some(batch) = &ordered.body {
-            self.record_batch(ordered.sequence, batch, &replies);
-        }
         self.executed = ordered.sequence;
         let interval = self.genesis.parameters.checkpoint_interval;
         let is_due = |interval: u64| ordered.sequence.0.checked_rem(interval) == Some(0);
@@ -227,54 +220,81 @@ impl<S: Service> BatchExecutor<S> {
         }
         let mut budget = MAX_REPLY_BYTES;
         let mut replies = Vec::with_capacity(batch.requests().len());
+        let mut add_if_it_fits = |reply: Reply| {
+            let size = if let Outcome::Executed(results) = &reply.outcome { size_of_results(results) } else { 0 };
+            if size <= budget.max(SMALL_REPLY_BYTES) {
+                budget = budget.saturating_sub(size);
+                replies.push(reply);
+            }
+        };
         let mut grouped = VecDeque::new();
         for (index, request) in (0_u32..).zip(batch.requests()) {
             if grouped.is_empty() {
                 grouped = self.run_group(ordered.sequence, batch.requests().get(index as usize..).unwrap_or_default());
             }
-            let reply = self.execute_request(ordered, index, request, grouped.pop_front());
-            if let Outcome::Executed(results) = &reply.outcome {
-                let size = size_of_results(results);
-                if size > budget.max(SMALL_REPLY_BYTES) {
-                    continue;
-                }
-                budget = budget.saturating_sub(size);
+            if let Some(reply) = self.execute_request(ordered, index, request, grouped.pop_front()) {
+                add_if_it_fits(reply);
             }
-            replies.push(reply);
+        }
+        for reply in self.finish_queued(ordered, batch.requests().len()) {
+            add_if_it_fits(reply);
         }
         replies
     }
 
-    /// `grouped` has the results of a request that has already run in a group.
-    fn execute_request(&mut self, ordered: &Ordered, index: u32, request: &Signed<Request>, grouped: Option<Blobs>) -> Reply {
+    /// `grouped` has the results of a request that has already run in a group. A queued request has no reply yet.
+    fn execute_request(
+        &mut self,
+        ordered: &Ordered,
+        index: u32,
+        request: &Signed<Request>,
+        grouped: Option<Blobs>,
+    ) -> Option<Reply> {
+        let Request { client, timestamp, .. } = **request;
+        if self.is_queued(client, timestamp) {
+            return None;
+        }
         let digest = request.digest(&self.domain);
-        self.admit_reporter(request.client);
-        let (sequence, outcome) = match self.clients.decide(request.client, request.timestamp, &digest) {
+        self.admit_reporter(client);
+        let (sequence, outcome) = match self.clients.decide(client, timestamp, &digest) {
             Decision::Remembered(remembered) => (remembered.sequence, remembered.outcome()),
             Decision::Refused(refusal) => (ordered.sequence, Outcome::Refused(refusal)),
             Decision::Execute => {
-                let is_report = self.clients.is_replica(request.client);
+                let is_report = self.clients.is_replica(client);
                 let may_run = !is_report && self.may_run(request);
+                let had_changed = std::mem::take(&mut self.clients_changed);
                 let results = match grouped {
-                    Some(results) => results,
-                    None if may_run => self.run(ordered.sequence, request),
-                    None => Remembered::refused(),
+                    Some(results) => Some(results),
+                    None if may_run => self.run(ordered.sequence, request, digest),
+                    None => Some(Remembered::refused()),
                 };
-                let executed = Remembered { request: digest, sequence: ordered.sequence, index, results: Some(results) };
-                let outcome = executed.outcome();
-                self.clients.remember(request.client, request.timestamp, executed);
+                if self.clients_changed {
+                    self.cancel_revoked_calls();
+                }
+                self.clients_changed |= had_changed;
+                let executed = Remembered { request: digest, sequence: ordered.sequence, index, results };
+                let outcome = executed.results.is_some().then(|| executed.outcome());
+                self.clients.remember(client, timestamp, executed);
                 if let Some(is_purged) = self.service.as_access_control_mut().and_then(AccessControl::take_purged_results) {
                     self.clients.evict_matching(&is_purged);
                     self.last_purge = Some(ordered.sequence);
                 }
                 if is_report {
                     self.handle_clock_report(request);
+                    self.handle_round_report(request);
                 }
-                (ordered.sequence, outcome)
+                (ordered.sequence, outcome?)
             }
         };
-        let Request { client, timestamp, .. } = **request;
-        Reply { epoch: self.configuration().epoch(), view: ordered.view, client, timestamp, request: digest, sequence, outcome }
+        Some(Reply {
+            epoch: self.configuration().epoch(),
+            view: ordered.view,
+            client,
+            timestamp,
+            request: digest,
+            sequence,
+            outcome,
+        })
     }
 
     /// Whether the client's role allows all operations of a request (R8).
@@ -284,11 +304,14 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients or read
-    /// the policy.
-    fn run(&mut self, sequence: SequenceNumber, request: &Request) -> Blobs {
+    /// the policy. Returns `None` if the service has queued the request.
+    fn run(&mut self, sequence: SequenceNumber, request: &Request, digest: Digest) -> Option<Blobs> {
         let is_operator = matches!(self.clients.status(request.client), Some(ClientStatus::Operator { .. }));
         if let Some(result) = self.run_cluster_operation(sequence, request, is_operator) {
-            return Blobs::new(&[result]);
+            return Some(Blobs::new(&[result]));
+        }
+        if !is_operator && self.queue(request, digest) {
+            return None;
         }
         if let Some(on_disk) = self.service.as_on_disk() {
             on_disk.prefetch(request.client, &request.operations);
@@ -307,7 +330,7 @@ impl<S: Service> BatchExecutor<S> {
             budget = budget.saturating_sub(result.len());
             results.push(result);
         }
-        Blobs::new(&results)
+        Some(Blobs::new(&results))
     }
 
     /// Hashes chunks that did not change during the last step, to shorten the pause at the next checkpoint.
@@ -373,7 +396,6 @@ impl<S: Service> BatchExecutor<S> {
         // The leaves were checked against the certificate, so nothing is hashed again.
         self.service_tree = MerkleTree::new(leaves);
         self.unhashed.clear();
-        self.recent = RecentBatches::default();
         self.clients_tree = MerkleTree::new(clients.leaves);
         self.clients = table;
         self.cluster = cluster;
@@ -402,9 +424,9 @@ impl<S: Service> BatchExecutor<S> {
         self.last_purge
     }
 
-    /// Whether the service is able to [erase data](AccessControl::take_purged_results).
+    /// Whether the service is able to [erase data](AccessControl::take_purged_results). A program's store is not.
     pub fn can_purge(&self) -> bool {
-        self.service.as_access_control().is_some()
+        self.service.has(Capability::AccessControl) && !self.service.has(Capability::Rounds)
     }
 
     /// The executed timestamps of every authorised client, from which agreement detects duplicates (R8).
@@ -442,7 +464,6 @@ impl<S: Service> BatchExecutor<S> {
         !self.genesis.operators.iter().any(has_key)
             || self.service.as_queries().is_some_and(|queries| queries.is_open_to_operators(question))
             || ClientQuestion::decode(question).is_some()
-            || question == BATCHES_QUESTION
     }
 
     /// The service's [total of costly work](Quota::extra_replay_bytes).
@@ -463,7 +484,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The cached reply to an executed request (R2).
     pub fn answer(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
-        let remembered = self.clients.remembered(client, timestamp)?;
+        let remembered = self.clients.remembered(client, timestamp).filter(|_| !self.is_queued(client, timestamp))?;
         Some(Reply {
             epoch: self.configuration().epoch(),
             view,
@@ -477,7 +498,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The status of a request at this replica.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
-        self.clients.request_state(client, timestamp)
+        if self.is_queued(client, timestamp) { RequestState::NotExecuted } else { self.clients.request_state(client, timestamp) }
     }
 
     /// The timestamp above which a client should continue after `TooOld` (R8).

@@ -23,7 +23,6 @@ mod membership;
 mod merkle;
 mod outline;
 mod poison;
-mod recent_batches;
 mod result_cache;
 mod safeguards;
 mod server;

@@ -8,6 +8,7 @@ use super::on_disk::OnDisk;
 use super::queries::Queries;
 use super::quota::Quota;
 use super::reads::Reads;
+use super::rounds::Rounds;
 
 /// The name of a capability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +30,9 @@ pub enum Capability {
     GenesisSettings,
     /// See [`Groups`].
     Groups,
+    /// See [`Rounds`].
+    #[doc(hidden)]
+    Rounds,
 }
 
 /// A shared borrow of one capability.
@@ -50,6 +54,9 @@ pub enum CapabilityRef<'a> {
     GenesisSettings(&'a dyn GenesisSettings),
     /// See [`Groups`].
     Groups(&'a dyn Groups),
+    /// See [`Rounds`].
+    #[doc(hidden)]
+    Rounds(&'a dyn Rounds),
 }
 
 /// An exclusive borrow of one capability.
@@ -71,4 +78,7 @@ pub enum CapabilityMut<'a> {
     GenesisSettings(&'a mut dyn GenesisSettings),
     /// See [`Groups`].
     Groups(&'a mut dyn Groups),
+    /// See [`Rounds`].
+    #[doc(hidden)]
+    Rounds(&'a mut dyn Rounds),
 }

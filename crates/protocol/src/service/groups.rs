@@ -1,7 +1,6 @@
 //! The capability of running several requests at once (R40).
 
 use super::context::Context;
-use super::write_log::WriteLog;
 use pbft_message::Blobs;
 
 /// Runs consecutive requests of a batch in one call, for a service to which each call is costly.
@@ -13,15 +12,6 @@ pub trait Groups {
     /// Runs requests in order, and returns the results of each request's operations. The results of one request must fit its
     /// `max_result_bytes` together.
     fn execute_group(&mut self, requests: &[GroupedRequest<'_>]) -> Vec<Vec<Vec<u8>>>;
-
-    /// Gives the cluster's protocol version, which decides a program's environment. All replicas call it between the same two
-    /// batches, and again after each restore.
-    fn set_protocol_version(&mut self, _version: u16) {}
-
-    /// The writes since the last call, with which operators compare replicas. The default reports none.
-    fn take_writes(&mut self) -> WriteLog {
-        WriteLog::default()
-    }
 }
 
 /// One request of a group.

@@ -8,6 +8,7 @@ use super::on_disk::OnDisk;
 use super::queries::Queries;
 use super::quota::Quota;
 use super::reads::Reads;
+use super::rounds::Rounds;
 use super::snapshot::{RestoreError, read_chunk};
 use super::state_machine::Service;
 use pbft_chunkmap::Chunk;
@@ -83,6 +84,20 @@ pub trait Capabilities: Service {
     /// The service's [`Groups`].
     fn as_groups_mut(&mut self) -> Option<&mut dyn Groups> {
         let CapabilityMut::Groups(found) = self.capability_mut(Capability::Groups)? else { return None };
+        Some(found)
+    }
+
+    /// The service's [`Rounds`].
+    #[doc(hidden)]
+    fn as_rounds(&self) -> Option<&dyn Rounds> {
+        let CapabilityRef::Rounds(found) = self.capability(Capability::Rounds)? else { return None };
+        Some(found)
+    }
+
+    /// The service's [`Rounds`], to change it.
+    #[doc(hidden)]
+    fn as_rounds_mut(&mut self) -> Option<&mut dyn Rounds> {
+        let CapabilityMut::Rounds(found) = self.capability_mut(Capability::Rounds)? else { return None };
         Some(found)
     }
 

@@ -94,6 +94,8 @@ pub enum Fetched {
     },
     /// A correct replica has declined. It may only be lagging, so this is no refusal.
     Declined,
+    /// Correct replicas have different pages, which only a service that is not deterministic can cause.
+    Differs,
 }
 
 struct Claim {
@@ -104,6 +106,7 @@ struct Claim {
 
 /// The answers to one fetch, within one epoch.
 pub struct FetchTally {
+    quorum: usize,
     weak_quorum: usize,
     claims: BTreeMap<ReplicaId, Claim>,
 }
@@ -111,7 +114,7 @@ pub struct FetchTally {
 impl FetchTally {
     /// A tally without answers.
     pub fn new(members: &Genesis) -> Self {
-        Self { weak_quorum: members.weak_quorum(), claims: BTreeMap::new() }
+        Self { quorum: members.quorum(), weak_quorum: members.weak_quorum(), claims: BTreeMap::new() }
     }
 
     /// Whether as many replicas have answered as are asked at first.
@@ -129,7 +132,7 @@ impl FetchTally {
         let digest = self.claims.entry(from).or_insert(claim).digest;
         let mut equal: Vec<(&ReplicaId, &Claim)> = self.claims.iter().filter(|(_, claim)| claim.digest == digest).collect();
         if equal.len() < self.weak_quorum {
-            return None;
+            return self.has_no_agreement().then_some(Fetched::Differs);
         }
         if digest.is_none() {
             return Some(Fetched::Declined);
@@ -137,5 +140,12 @@ impl FetchTally {
         equal.sort_by_key(|(_, claim)| claim.page.is_none());
         let page = equal.first()?.1.page.clone()?;
         Some(Fetched::Page { page, vouchers: equal.iter().map(|(id, _)| **id).collect() })
+    }
+
+    /// Whether a quorum has stated digests, and no f + 1 of them are equal.
+    fn has_no_agreement(&self) -> bool {
+        let digests = || self.claims.values().filter_map(|claim| claim.digest);
+        let is_rare = |digest: Digest| digests().filter(|other| *other == digest).count() < self.weak_quorum;
+        digests().count() >= self.quorum && digests().all(is_rare)
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of how a replica halts when its state differs from a stable checkpoint, and how it is repaired (R9).
 
 use crate::amnesia::votes_sent_by;
-use crate::cluster::{ChainExecutor, Cluster, save_snapshot};
+use crate::cluster::{Cluster, save_snapshot};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
@@ -169,50 +169,15 @@ fn r09_a_primary_that_halts_is_replaced() {
     cluster.run_until(1_000, |cluster| cluster.views()[1..] == [1, 1, 1]);
 }
 
-/// A cluster whose log is full, because its replicas started from these states. Returns the correct first state too.
-fn stalled(states: [u8; 4]) -> (Cluster, ChainExecutor) {
-    let mut cluster = Cluster::new(4);
-    let correct = cluster.nodes[0].executor.clone();
-    for (node, state) in cluster.nodes.iter_mut().zip(states) {
-        node.executor.state = Digest::from_bytes([state; 32]);
-    }
-    cluster.submit_batches(8);
-    cluster.run(500);
-    assert_eq!(cluster.replica(0).low_watermark(), SequenceNumber(0));
-    (cluster, correct)
-}
-
-/// Restarts a replica as after `pbftd repair --replay`.
-fn correct(cluster: &mut Cluster, id: u32, executor: &ChainExecutor) {
-    let last = cluster.replica(id).executed();
-    cluster.crash(id);
-    cluster.nodes[id as usize].driver.journal.extend([Record::Withdrawn(last), Record::Repaired]);
-    cluster.restart_from(id, executor.clone());
-    cluster.run(3_000);
-}
-
 #[test]
-fn r09_replicas_that_are_corrected_one_by_one_complete_their_checkpoints_and_accuse_nobody() {
-    for states in [[1, 2, 3, 4], [1, 1, 2, 2], [1, 1, 0, 0]] {
-        let (mut cluster, executor) = stalled(states);
-        let executed = cluster.requests_executed(0);
-        for id in 0..4 {
-            correct(&mut cluster, id, &executor);
-        }
-        cluster.submit_to_all("more");
-        cluster.run_until(20_000, |cluster| cluster.all_executed(executed + 1));
-        for id in 0..4 {
-            assert_eq!(cluster.replica(id).non_voting_reason(), None, "{states:?}");
-            assert_eq!(cluster.count_events(id, |event| matches!(event, Event::Alarm(Alarm::TwoCheckpoints(..)))), 0, "{states:?}");
-        }
-    }
-}
-
-#[test]
-fn r09_a_withdrawal_does_not_excuse_a_state_that_differs_from_the_certified_one() {
+fn r09_a_journal_with_withdrawn_checkpoints_opens_but_excuses_no_wrong_state() {
     let mut cluster = diverged();
     let mut executor = Cluster::new(4).nodes[3].executor.clone();
     executor.state = Digest::of("still corrupt", &[]);
-    correct(&mut cluster, 3, &executor);
+    let last = cluster.replica(3).executed();
+    cluster.crash(3);
+    cluster.nodes[3].driver.journal.extend([Record::Withdrawn(last), Record::Repaired]);
+    cluster.restart_from(3, executor);
+    cluster.run(3_000);
     assert_eq!(cluster.replica(3).halted(), Some(Alarm::Diverged(SequenceNumber(4))));
 }

@@ -8,7 +8,7 @@ use crate::error::Error;
 use pbft_message::{Authenticator, Genesis, SequenceNumber, codec};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::service::Service;
-use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, unpack_initial_state};
+use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, ReplayError, unpack_initial_state};
 use pbft_services::kv::is_store;
 use pbft_storage::{ChunkFiles, FileDisk, Identity, Journal, LockError, Snapshots};
 use std::path::Path;
@@ -149,7 +149,11 @@ fn extract<S: Service>(
         let files = ChunkFiles::open_to_read(&mut disk)?;
         unpack_initial_state(folder, genesis, &mut service, files.as_ref())?;
     }
-    let backup = Backup::extract((disk.share(), disk), service, &authenticator)?;
+    let backup = Backup::extract((disk.share(), disk), service, &authenticator).map_err(|error| match error {
+        // Calls from before a program's migration need the program, which a backup never starts.
+        BackupError::Replay(ReplayError::Service(_)) if genesis.service.program => BackupError::NeedsReplay,
+        error => error,
+    })?;
     // A successor's first batches are useless without its initial state.
     if genesis.initial_state().is_some() && backup.contents().certificate().is_none() {
         return Err(BackupError::NothingStable.into());

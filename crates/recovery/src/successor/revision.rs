@@ -8,6 +8,7 @@
 use super::plan::Recovered;
 use crate::error::Error;
 use pbft_admin::diagnosis::postings::wall_clock;
+use pbft_program::ProgramService;
 use pbft_protocol::service::Service;
 use pbft_services::kv::KeyValueStore;
 use std::any::Any;
@@ -31,11 +32,15 @@ pub struct RaisedRevision {
 }
 
 /// Raises the revision of a recovered key-value store to the current time in microseconds, or else by exactly `margin`.
-/// Returns `None` for any other service.
+/// Returns `None` for a service without a store.
 pub fn raise_revision(recovered: &mut Recovered<Box<dyn Service>>, margin: Option<u64>) -> Result<Option<RaisedRevision>, Error> {
     let time = recovered.salvaged.time;
     let service: &mut dyn Any = &mut **recovered.service_mut();
-    let Some(store) = service.downcast_mut::<KeyValueStore>() else { return Ok(None) };
+    let store = match service.is::<ProgramService>() {
+        true => service.downcast_mut().and_then(ProgramService::store_mut),
+        false => service.downcast_mut::<KeyValueStore>(),
+    };
+    let Some(store) = store else { return Ok(None) };
     let last = store.revision();
     let Start { revision, warning } = choose(LostStore { revision: last, time }, margin, wall_clock())?;
     store.skip_revisions(revision.saturating_sub(last));

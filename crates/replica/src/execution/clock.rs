@@ -52,13 +52,24 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         authenticator: &Authenticator,
         key: &SecretKey,
     ) -> Option<Verified<Signed<Request>>> {
-        let reporter =
-            self.reporter.get_or_insert_with(|| Reporter { replica: ClientId(key.public()), sent: None, highest_clock: 0 });
+        let replica = ClientId(key.public());
+        let reporter = self.reporter.get_or_insert(Reporter { replica, sent: None, highest_clock: 0 });
         reporter.highest_clock = reporter.highest_clock.max(now.wall);
-        let replica = reporter.replica;
         self.clock_report_timeout(now).filter(Duration::is_zero)?;
         let request = self.executor.clock_report(replica, now.wall);
-        self.reporter = Some(Reporter { replica, sent: Some((request.timestamp, now.monotonic)), highest_clock: now.wall });
+        self.sign_report(now, request, authenticator, key)
+    }
+
+    /// Signs a report of any kind. Each states the clock, so no clock report is needed for a while.
+    pub(super) fn sign_report(
+        &mut self,
+        now: Now,
+        request: Request,
+        authenticator: &Authenticator,
+        key: &SecretKey,
+    ) -> Option<Verified<Signed<Request>>> {
+        let sent = Some((request.timestamp, now.monotonic));
+        self.reporter = Some(Reporter { replica: request.client, sent, highest_clock: now.wall });
         authenticator.verify_requests(vec![authenticator.sign_request(request, key)]).pop()?.ok()
     }
 }

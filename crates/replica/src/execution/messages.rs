@@ -3,14 +3,23 @@
 use crate::service_storage::ServiceFailure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    ClientId, FetchState, HandOff, Message, ReplicaId, Reply, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified,
-    View,
+    ClientId, FetchState, HandOff, Message, ReplicaId, Reply, Request, SequenceNumber, Signed, StableCertificate, StateReply,
+    Timestamp, Verified, View,
 };
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Replica};
 use pbft_protocol::execution::{FrozenState, InstallError, Ordered, OutOfOrder, Poison, RequestWindow};
 use pbft_storage::DiskError;
 use std::collections::BTreeMap;
+
+/// The result of [`ExecutionStage::poll_runner`](crate::ExecutionStage::poll_runner).
+#[derive(Debug)]
+pub struct RunnerEffects {
+    /// A report for [`Replica::handle_request`](pbft_protocol::agreement::Replica::handle_request).
+    pub report: Option<Verified<Signed<Request>>>,
+    /// Whether to call [`Fetches::retry`](crate::Fetches::retry), because reads have got their results.
+    pub has_read: bool,
+}
 
 /// A notification from the executor that the epoch is ending.
 #[derive(Clone, Debug, PartialEq, Eq)]

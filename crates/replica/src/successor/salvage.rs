@@ -255,6 +255,7 @@ impl Salvage {
         let threshold = newest.threshold();
         let operators = newest.amended().operators.iter().map(operator).collect();
         let clients = statuses.iter().filter_map(client).collect();
+        executor.cancel_calls();
         Ok(Salvaged { service: executor.into_service(), chain, clients, operators, threshold, loss, doubts, time })
     }
 }

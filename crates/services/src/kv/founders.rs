@@ -19,7 +19,7 @@ pub struct Founders {
 impl Founders {
     /// The founders that a genesis names. A successor has none, because it inherits its policy.
     pub fn of(genesis: &Genesis) -> Option<Self> {
-        let rules = StoreVersion::nearest(genesis.service_settings().version).rules();
+        let rules = StoreVersion::nearest(genesis.store_version(genesis.service_settings().version)).rules();
         if !genesis.has_accounts() || !rules.has_founders || genesis.initial_state().is_some() {
             return None;
         }

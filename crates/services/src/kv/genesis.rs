@@ -11,14 +11,19 @@ pub fn is_store(genesis: &Genesis) -> bool {
     genesis.service.name == NAME
 }
 
+/// Whether the cluster of this genesis can answer the store's reads: it replicates the store, or a program whose state is in one.
+pub fn has_store(genesis: &Genesis) -> bool {
+    is_store(genesis) || genesis.service.program
+}
+
 /// A cluster replicates the service of this name instead of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this cluster replicates the service {0:?}, not the key-value store (kv)")]
 pub struct NotTheStore(pub String);
 
-/// Fails unless the cluster of this genesis replicates the store.
-pub fn check_is_store(genesis: &Genesis) -> Result<(), NotTheStore> {
-    if is_store(genesis) { Ok(()) } else { Err(NotTheStore(genesis.service.name.clone())) }
+/// Fails unless the cluster of this genesis [has a store](has_store).
+pub fn check_has_store(genesis: &Genesis) -> Result<(), NotTheStore> {
+    if has_store(genesis) { Ok(()) } else { Err(NotTheStore(genesis.service.name.clone())) }
 }
 
 /// Describes each doubtful setting of the store in a sentence that names it. The genesis of another service has none.

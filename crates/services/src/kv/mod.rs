@@ -40,6 +40,7 @@ mod leases;
 mod limits;
 mod lock;
 mod model;
+mod planned_writes;
 mod quotas;
 mod refusal;
 mod register;
@@ -56,7 +57,7 @@ mod watch;
 mod work;
 
 pub use access::{
-    Account, AccountEdit, AccountId, AccountKey, Admission, DEFAULT_ACCOUNT, Exposure, Guard, Interval, KeySet,
+    Account, AccountEdit, AccountId, AccountKey, Admission, CALL_MILLIS, DEFAULT_ACCOUNT, Exposure, Guard, Interval, KeySet,
     MAX_USER_NAME_BYTES, Move, Policy, PolicyEdit, PolicyError, PolicyPast, Right, SEALING_OVERHEAD, SealedFormat, SealedRange,
     SealedRanges, SecretId, Transition,
 };
@@ -80,7 +81,7 @@ pub use formats::store_1::encoding::Encoding;
 pub use formats::store_1::operation::{Compare, Expected, Operation, Step, Target};
 pub use formats::store_1::result::{KvError, KvResult, StepResult};
 pub use founders::Founders;
-pub use genesis::{NAME, NotTheStore, check_is_store, genesis_warnings, is_store};
+pub use genesis::{NAME, NotTheStore, check_has_store, genesis_warnings, has_store, is_store};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use leases::MIN_TTL;
@@ -89,6 +90,8 @@ pub use limits::max_command_value_bytes;
 #[doc(hidden)]
 pub use lock::{Standing, Ticket};
 pub use model::{Model, Surroundings};
+#[doc(hidden)]
+pub use planned_writes::{EntryTotals, PlannedWrites};
 pub use refusal::Refusal;
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};

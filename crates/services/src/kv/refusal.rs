@@ -127,6 +127,8 @@ released_texts! {
     Denied(Sealed) => "permission denied: the key is in a sealed range, whose values are encrypted and cannot be compared. This \
         value was not sealed with the range's secret, and the replicas have seen it; use a newer client that holds the secret. The \
         number of such requests",
+    Denied(Program) => "permission denied: these keys are a program's state, which only its calls change. The number of such requests",
+    Denied(NotMigrated) => "permission denied: the program's state is not in the store. The number of such requests",
 }
 
 /// A refusal with the value of its limit. It converts to the error of a command or of an operation.

@@ -12,6 +12,7 @@ mod joint;
 mod metering;
 mod operations;
 mod prefetch;
+mod program;
 mod provenance;
 mod purge;
 mod purged_results;
@@ -49,6 +50,8 @@ pub struct KeyValueStore {
     limits: Limits,
     storage: Storage,
     state: State,
+    /// Whether it holds a program's state.
+    is_programs: bool,
     /// The client and batch of the last operation. It is not part of the state, because snapshots are taken between batches.
     running: Option<(ClientId, SequenceNumber)>,
     /// The result bytes computed for refused operations since `running` last changed (R19).
@@ -76,11 +79,11 @@ impl KeyValueStore {
         let mut state = State::new(FIRST_REVISION, BucketTable::new(CowBuckets::empty(limits.buckets)));
         state.entries.buckets.changed.extend(0..limits.buckets);
         state.is_revised = true;
-        let (limits, storage) = (Limits::new(limits), Storage { sizes, chunks: Arc::new(MemoryChunks) });
         Self {
-            limits,
-            storage,
+            limits: Limits::new(limits),
+            storage: Storage { sizes, chunks: Arc::new(MemoryChunks), keeps_short_values: false },
             state,
+            is_programs: false,
             running: None,
             wasted: 0,
             batch_budget: BatchBudget::default(),

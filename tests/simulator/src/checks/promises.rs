@@ -32,8 +32,6 @@ pub struct Promises {
     /// The view of the last view-change or new-view record, in which a replay ends.
     last_view: View,
     pub stable: SequenceNumber,
-    /// The sequence number up to which the operator has withdrawn its checkpoints (R9).
-    pub withdrawn: SequenceNumber,
     pub halted: bool,
     pub learner: bool,
     /// The lies of other replicas that it can prove.
@@ -106,11 +104,7 @@ impl Promises {
             Record::Halted(_) => self.halted = true,
             Record::Repaired => self.halted = false,
             Record::Learner => self.learner = true,
-            Record::Withdrawn(last) => {
-                self.withdrawn = self.withdrawn.max(*last);
-                self.votes.retain(|vote| vote.kind != VoteKind::Checkpoint || vote.sequence > *last);
-            }
-            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
+            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath | Record::Withdrawn(_) => {}
         }
     }
 

@@ -1,17 +1,12 @@
 //! Makes replicas lose or roll back their disk, and plays the operator who attends to a halted replica (R9, R16).
 
-use crate::checks::Invariant;
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
-use pbft_message::Epoch;
 use pbft_protocol::agreement::Replica;
-use pbft_replica::{create_learner, repair, withdraw_checkpoints};
+use pbft_replica::{create_learner, repair};
 use pbft_storage::MemoryDisk;
 use std::time::Duration;
-
-/// The share of faulty programs whose replica replays its batches. The others fetch a certified state.
-const REPLAY_PERCENT: u64 = 70;
 
 impl World {
     /// Schedules the disk losses and rollbacks of the plan.
@@ -76,13 +71,8 @@ impl World {
     }
 
     /// Acts as the operator: runs `pbftd repair` or, if that fails, sometimes `pbftd start --rejoin` on an empty disk.
-    /// After a faulty program, it mostly runs `pbftd repair --replay` instead.
     pub fn on_operator(&mut self, process: u32) {
         self.crash(process);
-        let has_faulty_program = self.plan.activities.has_program && self.processes[process as usize].diverges_at.is_some();
-        if has_faulty_program && self.rng.percent(REPLAY_PERCENT) {
-            return self.correct_and_replay(process);
-        }
         let rejoins = self.rng.percent(50);
         let node = &self.processes[process as usize];
         let outcome = match repair(node.disk.clone(), &node.identity) {
@@ -98,25 +88,6 @@ impl World {
             (node.diverges_at, node.is_repaired) = (None, true);
         }
         self.trace.event(self.now, [15, u64::from(process), 0], &[], || format!("the operator of {process} {outcome}"));
-        self.schedule(Duration::from_millis(20), Event::Start { process });
-    }
-
-    /// Corrects a replica's program and withdraws its checkpoints. Nobody repairs it again, so it must then keep up with the others.
-    fn correct_and_replay(&mut self, process: u32) {
-        let node = &mut self.processes[process as usize];
-        // An operator would repeat the command until the disk accepts it.
-        node.disk.clear_failure();
-        node.disk.set_free_space(None);
-        if let Err(error) = withdraw_checkpoints(node.disk.clone(), &node.identity) {
-            return self
-                .verdict
-                .fail(Invariant::Recovers, || format!("process {process} cannot withdraw its checkpoints: {error}"));
-        }
-        node.diverges_at = None;
-        node.is_repaired = true;
-        // A run with a program has no changes, so each process keeps its first id.
-        self.checkers.of(Epoch(0)).checkpoints_withdrawn(process);
-        self.trace.event(self.now, [15, u64::from(process), 1], &[], || format!("the operator of {process} corrects its program"));
         self.schedule(Duration::from_millis(20), Event::Start { process });
     }
 }

@@ -1,5 +1,6 @@
 //! The part of a plan that says what clients and operators do besides ordinary requests.
 
+use crate::program::Defect;
 use pbft_message::{DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::ops::Range;
@@ -31,6 +32,10 @@ pub struct Activities {
     pub store: ServiceSettings,
     /// Whether the cluster runs the ledger instead of the store.
     pub has_program: bool,
+    /// Whether the ledger gives only the writes of all calls together.
+    pub program_shares_writes: bool,
+    /// The replica whose copy of the ledger is wrong. It must still keep the right state.
+    pub program_defect: Option<(u32, Defect)>,
     /// The protocol version in the genesis.
     pub protocol: u16,
     /// The number of changes that the operators make (R22).
@@ -62,6 +67,8 @@ impl Activities {
     pub const NONE: Self = Self {
         store: ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: DEFAULT_QUOTA_BYTES },
         has_program: false,
+        program_shares_writes: false,
+        program_defect: None,
         protocol: NEWEST_PROTOCOL,
         changes: 0,
         has_organisations: false,

@@ -3,9 +3,10 @@
 use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, ReplicaFault, TimeLie, wide_area};
 use crate::options::{Fault, Options};
+use crate::program::{Defect, QUOTA_BYTES};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_crypto::seeded::Rng;
-use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, SequenceNumber, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::time::Duration;
 
@@ -92,8 +93,10 @@ const fn protocol_with(store_version: u32) -> u16 {
 /// Replaces the store by the ledger, with reads and salvages.
 fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     plan.activities = Activities {
-        store: ServiceSettings::default(),
+        store: ServiceSettings { version: 1, quota_bytes: QUOTA_BYTES as u64 },
+        protocol: NEWEST_PROTOCOL,
         has_program: true,
+        program_shares_writes: rng.percent(30),
         has_queries: true,
         coalesces: rng.percent(40),
         salvages: rng.percent(50),
@@ -102,10 +105,14 @@ fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     // The reference model knows the roles of added clients only for the store.
     plan.operators = 0;
     favour_wrong_replier(plan, rng, options);
+    if rng.percent(50) {
+        plan.liars.values_mut().for_each(|lie| *lie = Strategy::FalseReporter.into());
+    }
+    plan.replica_faults.retain(|_, fault| !matches!(fault, ReplicaFault::Nondeterminism(_)));
     add_faulty_program(plan, rng, options);
 }
 
-/// In most runs with faults and fewer than f unreliable replicas, gives one more replica a program that diverges early.
+/// In most runs with faults and fewer than f unreliable replicas, gives one more replica a program that is wrong.
 fn add_faulty_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
     let (reliable, unreliable): (Vec<u32>, Vec<u32>) = (0..plan.replicas).partition(is_reliable);
@@ -113,7 +120,7 @@ fn add_faulty_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     let is_allowed = options.faults.contains(&Fault::Nondeterminism) && !plan.safety.is_zero();
     if has_room && is_allowed && rng.percent(70) {
         let replica = *rng.choose(&reliable).expect("most replicas are reliable");
-        plan.replica_faults.insert(replica, ReplicaFault::Nondeterminism(SequenceNumber(rng.between(1, 20))));
+        plan.activities.program_defect = Some((replica, rng.pick(&[Defect::DoesNotStart, Defect::Erratic, Defect::Erratic])));
     }
 }
 

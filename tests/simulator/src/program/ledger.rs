@@ -1,13 +1,15 @@
 //! The ledger's rules, which the program and the reference model share.
 
+use pbft_message::ServiceParameters;
 use pbft_program::lines::CallResult;
+pub use pbft_program::lines::Writes;
 use std::collections::BTreeMap;
 
 pub const MAX_KEY_BYTES: usize = 128;
-pub const MAX_VALUE_BYTES: usize = 32 << 10;
-pub const MAX_RESULT_BYTES: usize = 40 << 10;
+pub const MAX_VALUE_BYTES: usize = 7 << 10;
+pub const MAX_RESULT_BYTES: usize = 12 << 10;
 /// Only the operation `hoard` reaches the quota. Near it, results would depend on the grouping of calls.
-pub const QUOTA_BYTES: usize = 24 << 10;
+pub const QUOTA_BYTES: usize = 6 << 10;
 pub const OPENING_BALANCE: u64 = 1000;
 /// The keys of all accounts lie between these two.
 pub const FIRST_ACCOUNT: &str = "account/";
@@ -15,8 +17,17 @@ pub const AFTER_ACCOUNTS: &str = "account0";
 /// A note keeps only this much of its text, which a run may pad to fill requests.
 const NOTE_BYTES: usize = 100;
 
-/// The new value of each key, or `None` to delete it.
-pub type Writes = BTreeMap<String, Option<String>>;
+/// The genesis's description of the ledger. Its limits are low, so that passing one is cheap.
+pub fn ledger_parameters() -> ServiceParameters {
+    ServiceParameters {
+        name: "ledger".to_owned(),
+        program: true,
+        max_key_bytes: MAX_KEY_BYTES,
+        max_value_bytes: MAX_VALUE_BYTES,
+        max_result_bytes: MAX_RESULT_BYTES,
+        ..ServiceParameters::default()
+    }
+}
 
 /// The part of the state that a call needs, and that the program must first ask for.
 #[derive(Debug)]
@@ -46,11 +57,13 @@ impl State for BTreeMap<String, String> {
 pub struct Ledger<'a> {
     state: &'a dyn State,
     pub writes: Writes,
+    /// The writes since this was last emptied.
+    pub last_writes: Writes,
 }
 
 impl<'a> Ledger<'a> {
     pub fn new(state: &'a dyn State) -> Self {
-        Self { state, writes: Writes::new() }
+        Self { state, writes: Writes::new(), last_writes: Writes::new() }
     }
 
     /// Answers an operation that only reads. `None` means that it must be ordered.
@@ -74,6 +87,10 @@ impl<'a> Ledger<'a> {
             ["pay", to, amount] => return self.pay(client, to, amount.parse().unwrap()),
             ["note", key, text] => (format!("note/{key}"), Some(text.chars().take(NOTE_BYTES).collect())),
             ["erase", key] => (format!("note/{key}"), None),
+            ["toss", side] => {
+                self.write("note/toss".to_owned(), Some(side.to_owned()));
+                return Ok(ok(side));
+            }
             ["time"] => return Ok(ok(time)),
             // These pass a limit. The first two write keys that can be recalled, so that a stale cache shows.
             ["hoard"] => ("note/hoard".to_owned(), Some("h".repeat(QUOTA_BYTES + 1))),
@@ -82,16 +99,21 @@ impl<'a> Ledger<'a> {
             ["long-result"] => return Ok(ok("r".repeat(MAX_RESULT_BYTES + 1))),
             _ => return Ok(refused("unknown operation")),
         };
-        self.writes.insert(key, value);
+        self.write(key, value);
         Ok(ok("done"))
+    }
+
+    fn write(&mut self, key: String, value: Option<String>) {
+        self.last_writes.insert(key.clone(), value.clone());
+        self.writes.insert(key, value);
     }
 
     fn pay(&mut self, from: &str, to: &str, amount: u64) -> Result<CallResult, Missing> {
         let (Some(balance), Some(_)) = (self.balance(from)?, self.balance(to)?) else { return Ok(refused("no such account")) };
         let Some(rest) = balance.checked_sub(amount) else { return Ok(refused("insufficient funds")) };
-        self.writes.insert(account(from), Some(rest.to_string()));
+        self.write(account(from), Some(rest.to_string()));
         let received = self.balance(to)?.unwrap_or(0) + amount;
-        self.writes.insert(account(to), Some(received.to_string()));
+        self.write(account(to), Some(received.to_string()));
         Ok(ok("paid"))
     }
 

@@ -16,6 +16,9 @@ pub fn draw_operation(rng: &mut Rng, clients: u32, padding: usize) -> Vec<u8> {
         27 => return read_only(b"open"),
         28 => return b"not UTF-8: \xfe".to_vec(),
         29 => rng.pick(&["time", "time", ""]).to_owned(),
+        // A call that hangs takes seconds, so it is rare.
+        30 if rng.percent(10) => "hang".to_owned(),
+        30 => rng.pick(&["crash", "coin", "dice"]).to_owned(),
         _ => rng.pick(&["hoard", "long-value", "long-key", "long-result"]).to_owned(),
     };
     text.into_bytes()
@@ -26,7 +29,7 @@ pub fn draw_read(rng: &mut Rng, clients: u32) -> String {
     match rng.below(5) {
         0 => "total".to_owned(),
         1 => format!("recall {}", rng.below(8)),
-        2 => format!("recall {}", rng.pick(&["hoard", "long"])),
+        2 => format!("recall {}", rng.pick(&["hoard", "long", "toss"])),
         _ => format!("balance {}", draw_name(rng, clients)),
     }
 }

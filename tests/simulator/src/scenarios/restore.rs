@@ -1,12 +1,13 @@
 //! Restores and salvages copies of the disks of correct replicas and learners, as a power failure would leave them (R14, R22).
 
 use crate::checks::{Invariant, Situation};
-use crate::program::LedgerService;
+use crate::program::LedgerProgram;
 use crate::service::{TestService, new_service};
 use crate::world::World;
 use crate::world::disk::SharedDisk;
 use crate::world::process::Process;
 use pbft_message::SequenceNumber;
+use pbft_program::ProgramService;
 use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, ReplayError, Salvage, replay_backup, restore_backup, verify_backup};
 use pbft_services::kv::{KeyRange, KvResult, Operation, RangeEnd, StepResult};
@@ -50,7 +51,7 @@ impl World {
     }
 
     fn new_service(&self) -> Box<dyn Service> {
-        new_service(&self.authenticator.genesis().service, None)
+        new_service(self.authenticator.genesis(), LedgerProgram::default(), None)
     }
 
     fn salvage(&self, sources: &[&Process]) -> Result<(), Box<dyn Error>> {
@@ -116,8 +117,8 @@ impl World {
         let Some(revision) = self.history.reference.revision_at(sequence) else { return Ok(()) };
         let service: &mut dyn Any = &mut *service;
         let is_exact = if let Some(ledger) = &self.history.reference.ledger {
-            let service = service.downcast_ref::<LedgerService>().ok_or("the service is not the ledger")?;
-            ledger.is_state_at(sequence, service.adapter.entries()?)
+            let service = service.downcast_ref::<ProgramService>().ok_or("the service is not the ledger")?;
+            ledger.is_state_at(sequence, service.entries()?)
         } else {
             let service = service.downcast_mut::<TestService>().ok_or("the service is not the store")?;
             let entries = self.history.reference.store.model.entries(&KeyRange::prefix(""), revision);

@@ -1,7 +1,8 @@
-//! Reports a replica's clock when a lease is due, as the daemon's executor thread does (R25).
+//! Reports a replica's clock when a lease is due (R25), and its program's outcomes (R40), as the daemon's executor thread does.
 
 use crate::plan::ClockReports;
 use crate::world::World;
+use pbft_message::round::Report;
 use pbft_message::{Message, Request, Timestamp};
 use pbft_protocol::Now;
 use std::time::Duration;
@@ -27,6 +28,20 @@ impl World {
         if let Some(report) = report.filter(|_| !running.blocked_on_disk) {
             self.trace.note(self.now, || format!("{process} reports the clock {}", report.timestamp.0));
             // A refused report is followed by another.
+            let _ = running.replica.handle_request(local, report);
+        }
+    }
+
+    /// Lets the program work, and passes its report to the core.
+    pub(super) fn poll_runner(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return };
+        let effects = running.execution.poll_runner(local, &running.core.authenticator, &node.secret);
+        if let Some(report) = effects.report.filter(|_| !running.blocked_on_disk) {
+            self.trace
+                .note(self.now, || format!("{process} reports {:?}", report.operations.each().next().and_then(Report::decode)));
+            // A refused report is sent again.
             let _ = running.replica.handle_request(local, report);
         }
     }

@@ -89,6 +89,7 @@ impl World {
         }
         self.check_organisations(process);
         self.announce_end_of_epoch(process);
+        self.poll_runner(process);
         self.answer_queries(process);
         self.report_clock(process);
         self.drain_effects(process);

@@ -232,6 +232,10 @@ impl World {
             Ok(effects) => effects.into_iter().for_each(|effect| self.execution_effect(process, effect)),
             Err(error) => return self.execution_failed(process, &error),
         }
+        if self.plan.activities.has_program {
+            self.poll_runner(process);
+            self.answer_queries(process);
+        }
         self.report_clock(process);
         self.drain_effects(process);
     }

@@ -2,6 +2,7 @@
 
 use crate::checks::{Blame, Replay};
 use crate::plan::{Plan, ReplicaFault, TimeLie};
+use crate::program::LedgerProgram;
 use crate::service::new_service;
 use crate::world::costs::CostMeter;
 use crate::world::disk::SharedDisk;
@@ -13,6 +14,7 @@ use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate};
 use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
+use pbft_protocol::service::RunnerSetup;
 use pbft_protocol::service::Service;
 use pbft_protocol::{Now, Outbound};
 use pbft_replica::{
@@ -22,6 +24,7 @@ use pbft_replica::{
 use pbft_storage::{DEFAULT_CACHE_BYTES, Identity, Journal, MemoryDisk, Snapshots};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The wall clock time at the start of a run, in microseconds since 1970.
@@ -266,7 +269,9 @@ impl Process {
             self.is_new = false;
         }
         let authenticator = self.config.authenticator.clone();
-        let service = new_service(&authenticator.genesis().service, self.diverges_at);
+        let defect = plan.activities.program_defect.filter(|(replica, _)| *replica == self.index).map(|(_, defect)| defect);
+        let program = LedgerProgram { replica: self.index, shares_writes: plan.activities.program_shares_writes, defect };
+        let service = new_service(authenticator.genesis(), program, self.diverges_at);
         let disks = (self.disk.clone(), self.disk.clone(), self.disk.clone());
         // Recovery finds the id of the key.
         let signer = authenticator.signer(ReplicaId(0), self.secret.clone());
@@ -285,6 +290,11 @@ impl Process {
         let mut execution = ExecutionStage::new(executor, seat.peers(), fetched, plan.transfer_bytes_per_second);
         replica.set_min_bandwidth(plan.min_bandwidth);
         execution.set_min_bandwidth(plan.min_bandwidth);
+        execution.start_runner(RunnerSetup {
+            replica: self.secret.public(),
+            clock_drift: plan.timing.clock_drift,
+            wake: Arc::new(|| {}),
+        });
         self.running = Some(Box::new(Running {
             replica,
             recorded_epoch: seat.epoch(),
@@ -330,11 +340,15 @@ impl Process {
         self.replica().is_some_and(|replica| !is_recovering(replica) && replica.retirement().is_none())
     }
 
-    /// The simulated time of the next timeout of the core, the executor or the clock reports.
+    /// The simulated time of the next timeout of the core, the executor, the clock reports or the program.
     pub fn next_timeout(&self) -> Option<Duration> {
         let running = self.running.as_ref().filter(|_| !self.paused)?;
         let core = running.replica.poll_timeout().filter(|_| !running.blocked_on_disk);
-        let times = core.into_iter().chain(running.execution.poll_timeout()).chain(running.report_at);
+        let times = core
+            .into_iter()
+            .chain(running.execution.poll_timeout())
+            .chain(running.report_at)
+            .chain(running.execution.runner_timeout());
         times.min().map(|local| self.simulated_time(local))
     }
 }

@@ -29,12 +29,18 @@ fn the_journals_backup_and_receipt_read_as_they_did() {
 }
 
 #[test]
-fn r40_the_replicas_continue_from_their_state_with_the_released_library() {
+fn r40_the_replicas_continue_from_their_state_and_migrate_with_the_released_library() {
     let stored = unpack();
     // Without replica 3, a call needs the votes of replica 2, which has withdrawn its checkpoints.
     let _replicas = [0, 1, 2].map(|id| stored.start_home(&format!("net/replica-{id}")));
     for (operation, result) in [("balance bob", "6"), ("pay carol 1", "paid"), ("balance carol", "8"), ("total", "1000")] {
         assert_eq!(stored.call(operation)["result"], result, "{operation}");
+    }
+    let _last = stored.start_home("net/replica-3");
+    stored.pbft("change version --protocol-version 4 --home net/operator");
+    stored.pbft("change call-time 5s --home net/operator");
+    for (operation, result) in [("pay carol 1", "paid"), ("balance carol", "9"), ("total", "1000")] {
+        assert_eq!(stored.call(operation)["result"], result, "{operation} after the migration");
     }
 }
 

@@ -1,4 +1,4 @@
-//! A program's cluster of the last release upgrades one replica at a time, and then switches its protocol version.
+//! A program's cluster of the last release upgrades one replica at a time, switches its protocol version, and migrates.
 
 use super::released;
 use crate::stored_data::Stored;
@@ -25,6 +25,13 @@ fn r40_a_programs_cluster_upgrades_one_replica_at_a_time() {
     }
     stored.agree("change version --protocol-version 4");
     pay();
+    stored.agree("change call-time 5s");
+    pay();
     stored.pbft("status --wait-stable");
-    assert_eq!(stored.call("balance bob")["result"], "14");
+    assert_eq!(stored.call("balance bob")["result"], "15");
+    // The release's own tool still calls and reads.
+    for (arguments, result) in [(&["pay bob 1"][..], "paid\n"), (&["--read", "balance bob"], "16\n")] {
+        let output = released("pbft").args(["call", "--home", "net/client-0"]).args(arguments).current_dir(&stored.folder).output();
+        assert_eq!(String::from_utf8_lossy(&output.unwrap().stdout), result);
+    }
 }

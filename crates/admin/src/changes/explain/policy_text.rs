@@ -4,6 +4,7 @@ use crate::changes::error::Error;
 use pbft_message::{PolicyChange, codec};
 use pbft_services::kv::{Account, AccountEdit, Guard, Policy, PolicyEdit, Right, SealedRange};
 use pbft_text::size;
+use std::time::Duration;
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Error> {
     codec::decode(&change.edits).map_err(|_| Error::DamagedEdits)
@@ -20,6 +21,7 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
         PolicyEdit::Unguard(keys) => format!("Stop requiring approvals for {keys}."),
         PolicyEdit::Seal(range) => format!("Have clients seal {}.", sealed_text(range)),
         PolicyEdit::Unseal(keys) => format!("Stop sealing {keys}."),
+        PolicyEdit::CallTime(millis) => format!("Give each call of the program {:?}.", Duration::from_millis(*millis)),
         other => format!("{other:?}"),
     }
 }

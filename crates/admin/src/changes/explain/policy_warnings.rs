@@ -18,7 +18,7 @@ const UNKNOWN_POLICY: &str = "without the current policy, it is unknown whose ke
 
 /// Whether logins, guards and leases follow a change of the policy.
 pub fn is_strict(configuration: &Configuration) -> bool {
-    configuration.service_version() >= STRICT_POLICY_STORE_VERSION
+    configuration.store_version() >= STRICT_POLICY_STORE_VERSION
 }
 
 /// The warnings that a signer's own program can work out without a network. It knows only the first policy.
@@ -64,7 +64,7 @@ pub fn assess(transition: &Transition<'_>, configuration: &Configuration, signer
         warnings.push(warning.to_owned());
     }
     let appends = |edit: &PolicyEdit| matches!(edit, PolicyEdit::AppendOnly(_));
-    if configuration.service_version() < REGISTER_STORE_VERSION && transition.edits.iter().any(appends) {
+    if configuration.store_version() < REGISTER_STORE_VERSION && transition.edits.iter().any(appends) {
         let warning = "before store version 5, any writer of an append-only range can push a joint deletion out of the history, and \
                        create the key again: run pbft change version --service-version 7";
         warnings.push(warning.to_owned());

@@ -40,6 +40,7 @@ impl Session {
         }
         let clients = self.clients_for(&change).await;
         description.warnings.extend(client_warnings(&change.amendment, clients.as_deref(), chain, &signers.names));
+        description.warnings.extend(Box::pin(self.build_warning(&change.amendment, current)).await);
         if !writes_file {
             return self.approve_change(change, &[], chain, description, force).await;
         }

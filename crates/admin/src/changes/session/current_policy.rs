@@ -14,7 +14,7 @@ use crate::changes::explain::policy_warnings::{Assessment, assess};
 use crate::changes::explain::signers::Signers;
 use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_message::{Chain, Change, Configuration, OrganisationChange, PolicyChange, codec};
-use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, check_is_store, is_store};
+use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, check_has_store, has_store};
 use std::path::Path;
 
 /// The edits that an operator asks for.
@@ -57,7 +57,9 @@ impl CurrentPolicy {
 
     /// Whether the cluster's service has a policy.
     pub(super) fn exists(configuration: &Configuration) -> bool {
-        is_store(configuration.amended()) && configuration.service_version() >= ACCESS_STORE_VERSION
+        let members = configuration.amended();
+        let is_possible = if members.service.program { members.allows_rounds() } else { has_store(members) };
+        is_possible && configuration.store_version() >= ACCESS_STORE_VERSION
     }
 
     pub(super) async fn fetch(session: &Session) -> Result<Self, ClusterError> {
@@ -154,9 +156,10 @@ impl CurrentPolicy {
         signers: &Signers,
     ) -> Result<Description, Error> {
         let configuration = self.chain.head();
-        let (members, settings) = (configuration.amended(), configuration.service_settings());
+        let members = configuration.amended();
+        let migrates = self.check_program(edits)?;
         let needed_version = edits.iter().map(PolicyEdit::first_store_version).max().unwrap_or(ACCESS_STORE_VERSION);
-        if settings.version < needed_version {
+        if configuration.store_version() < needed_version {
             return Err(Error::UnsupportedEdit);
         }
         if members.operators.is_empty() {
@@ -170,12 +173,32 @@ impl CurrentPolicy {
         warnings.extend(self.logins.check(&transition, configuration).map_err(Error::LosesLogin)?);
         let text =
             |edit: &PolicyEdit| if organisation.is_some() { newcomer_edit_text(edit, &self.policy) } else { edit_text(edit) };
-        let effects = edits.iter().map(text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect();
+        let mut effects: Vec<String> =
+            edits.iter().map(text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect();
+        if migrates {
+            effects.push("Move the program's state into the store, and run its calls in rounds from then on.".to_owned());
+            warnings
+                .push("calls wait while the state is moved, and the migration cannot be undone: take a backup first".to_owned());
+        }
         Ok(Description { effects, warnings })
+    }
+
+    /// Checks that edits suit the kind of service. Returns whether they migrate a program's cluster to rounds.
+    fn check_program(&self, edits: &[PolicyEdit]) -> Result<bool, Error> {
+        let members = self.chain.head().amended();
+        let is_program = members.service.program;
+        if !edits.iter().all(|edit| edit.suits(is_program)) {
+            return Err(if is_program { Error::EditNeedsStore } else { Error::EditNeedsProgram });
+        }
+        let migrates = is_program && self.policy.revision == 0 && !self.chain.head().genesis().allows_rounds();
+        if is_program && !members.allows_rounds() || migrates && !matches!(edits, [PolicyEdit::CallTime(_)]) {
+            return Err(Error::NotMigrated);
+        }
+        Ok(migrates)
     }
 }
 
 /// Keeps the store's commands from reaching another service.
 pub(super) fn require_store(configuration: &Configuration) -> Result<(), Error> {
-    check_is_store(configuration.genesis()).map_err(Error::NoStore)
+    check_has_store(configuration.genesis()).map_err(Error::NoStore)
 }

@@ -1,6 +1,7 @@
 //! The steps that need the cluster (R22, R36).
 
 mod approve;
+mod builds;
 mod change;
 mod client_edits;
 pub mod clients;

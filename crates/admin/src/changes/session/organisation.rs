@@ -40,7 +40,7 @@ impl Session {
         if current.genesis().initial_state().is_some() {
             return Ok(PolicyPast::default());
         }
-        let has_register = current.service_version() >= REGISTER_STORE_VERSION;
+        let has_register = current.store_version() >= REGISTER_STORE_VERSION;
         let changes = if has_register { past_edits(&self.store()).await? } else { Vec::new() };
         Ok(PolicyPast::replay(first_policy(current), &changes, policy))
     }

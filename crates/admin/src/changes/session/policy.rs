@@ -25,7 +25,7 @@ impl Session {
     /// Proposes edits of the current policy.
     pub async fn propose_policy(&self, request: &PolicyRequest, route: &Route) -> Result<Outcome, ClusterError> {
         let mut current = CurrentPolicy::fetch(self).await?;
-        if request.needs_new_secret() && current.chain.head().service_version() >= REGISTER_STORE_VERSION {
+        if request.needs_new_secret() && current.chain.head().store_version() >= REGISTER_STORE_VERSION {
             current.past_seals = past_seals(&self.store()).await?;
             // The register omits the edits of a very large change.
             current.past_seals.extend_from_slice(current.policy.sealed.all());
@@ -91,7 +91,7 @@ impl Session {
     /// The outcome of a change that has taken effect already, according to the register. `None` if it has no such entry.
     pub(super) async fn registered(&self, id: Digest) -> Result<Option<Outcome>, ClusterError> {
         let chain = self.client.chain();
-        if !CurrentPolicy::exists(chain.head()) || chain.head().service_version() < REGISTER_STORE_VERSION {
+        if !CurrentPolicy::exists(chain.head()) || chain.head().store_version() < REGISTER_STORE_VERSION {
             return Ok(None);
         }
         let entries = self.store().register(RegisterQuery::new(RegisterScope::Cluster)).await?;

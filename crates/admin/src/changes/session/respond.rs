@@ -93,7 +93,8 @@ impl Session {
             all.clients = self.clients_for(&change).await;
         }
         let description = all.describe(&proposal.subject, &signers);
-        let description = description.with_owners_word(&proposal.subject, &signers.operators, all.chain.head(), &signers.names);
+        let mut description = description.with_owners_word(&proposal.subject, &signers.operators, all.chain.head(), &signers.names);
+        description.warnings.extend(Box::pin(self.build_warning(&change.amendment, all.chain.head())).await);
         self.approve_change(change, &proposal.approvals, &all.chain, description, force).await
     }
 

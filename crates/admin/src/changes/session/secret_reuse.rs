@@ -14,7 +14,7 @@ pub async fn past_seals(store: &Store) -> Result<Vec<SealedRange>, pbft_kv::Erro
 /// A warning for each sealed range that still has a secret from before the expulsion of an account that could use it.
 pub async fn overdue_secrets(store: &Store) -> Result<Vec<String>, pbft_kv::Error> {
     let chain = store.client().chain();
-    if chain.head().service_version() < REGISTER_STORE_VERSION {
+    if chain.head().store_version() < REGISTER_STORE_VERSION {
         return Ok(Vec::new());
     }
     let changes = past_edits(store).await?;

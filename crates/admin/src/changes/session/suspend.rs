@@ -24,7 +24,7 @@ impl Session {
         if !is_strict(chain.head()) {
             return Err(Error::NoSuspensions.into());
         }
-        if chain.head().service_version() < REGISTER_STORE_VERSION {
+        if chain.head().store_version() < REGISTER_STORE_VERSION {
             (self.warn)(
                 "before store version 5, this key's pending joint writes and approvals still count until the operators revoke it. Tell \
                  the other accounts to approve none meanwhile",

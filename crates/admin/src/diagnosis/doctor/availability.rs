@@ -1,6 +1,5 @@
 //! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
 
-use super::batches::{SPLIT_ADVICE, has_split};
 use super::epochs::EXPORT_ADVICE;
 use super::finding::{Finding, Severity};
 use super::observation::{FORK_ADVICE, Observation, is_cut_off, is_fetching_state, name_replicas};
@@ -173,8 +172,6 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     );
     let action = if observed.suspects_fork() {
         FORK_ADVICE.to_owned()
-    } else if has_split(observed) {
-        SPLIT_ADVICE.to_owned()
     } else if has_hanging_program(observed) {
         "Correct the program, and then restart the replicas that wait for it, as ProgramHangs says. Ordering then resumes"
             .to_owned()

@@ -34,7 +34,7 @@ pub fn healthy() -> Observation {
         accounts: BTreeMap::new(),
         uses_data: true,
         pending_proposals: Vec::new(),
-        batches: BTreeMap::new(),
+        programs: BTreeMap::new(),
         own_clock: 1_000_000_000,
         epoch: Epoch(0),
         store_version: pbft_services::kv::NEWEST_STORE_VERSION,

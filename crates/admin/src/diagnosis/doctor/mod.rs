@@ -2,7 +2,6 @@
 
 mod access;
 mod availability;
-mod batches;
 mod clocks;
 mod confinement;
 mod epochs;
@@ -18,6 +17,7 @@ mod links;
 pub mod observation;
 mod operators;
 mod paths;
+mod program;
 mod progress;
 mod proposals;
 mod quota;
@@ -82,12 +82,12 @@ pub async fn examine(observer: &Observer, names: &Names) -> Examination {
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
     let own_clock = wall_clock();
-    let (reports, links, timeouts, pending_proposals, batches, landlock_versions) = tokio::join!(
+    let (reports, links, timeouts, pending_proposals, programs, landlock_versions) = tokio::join!(
         observer.reports(),
         observer.link_reports(link_timeout),
         observer.timeout_reports(link_timeout),
         observer.pending_proposals(link_timeout),
-        observer.batch_digests(link_timeout),
+        observer.programs(link_timeout),
         observer.landlock_versions(link_timeout)
     );
     // Collecting the reports has brought the epoch up to date.
@@ -135,11 +135,11 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         accounts,
         uses_data: observer.uses_data(),
         pending_proposals,
-        batches,
+        programs,
         landlock_versions,
         own_clock,
         epoch: observer.chain().epoch(),
-        store_version: observer.chain().head().service_version(),
+        store_version: observer.chain().head().store_version(),
     };
     observed.set_aside_earlier_epochs(observer.chain().start());
     findings(&observed)
@@ -147,7 +147,6 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
 
 fn findings(observed: &Observation) -> Vec<Finding> {
     let groups = [
-        batches::find,
         availability::find,
         epochs::find,
         progress::find,
@@ -160,6 +159,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         timeouts::find,
         clocks::find,
         hosts::find,
+        program::find,
         confinement::find,
         quota::find,
         operators::find,
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
     use crate::diagnosis::observer::EarlierLiar;
     use fixture::{codes, healthy, without};
-    use pbft_message::{BatchDigests, Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
+    use pbft_message::{Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
     use pbft_network::DialProblem;
     use pbft_protocol::agreement::Alarm;
 
@@ -244,20 +244,6 @@ mod tests {
         let advice = advice(&observed);
         assert!(advice.contains("pbft audit"), "{advice}");
         assert!(["pbftd repair", "pbft recover", "Permanent loss"].iter().all(|wrong| !advice.contains(wrong)), "{advice}");
-    }
-
-    #[test]
-    fn replicas_that_halted_in_a_split_are_told_to_replay_and_not_to_fetch_a_state() {
-        let mut observed = healthy();
-        for (id, report) in &mut observed.reports {
-            report.condition.silence = Some("halted".to_owned());
-            report.alarm = Some(Alarm::ReplayDiffers(SequenceNumber(64)).to_string());
-            observed.batches.insert(*id, vec![BatchDigests { sequence: SequenceNumber(1), results: 0, writes: id.0.into() }]);
-        }
-        let found = findings(&observed);
-        let actions = found.iter().filter(|finding| matches!(finding.code, "Halted" | "NoQuorum")).map(|finding| &finding.action);
-        assert_eq!(actions.collect::<Vec<_>>(), [batches::SPLIT_ADVICE; 5]);
-        assert!(!advice(&observed).contains("--from-certificate"), "{found:?}");
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
 use super::paths::Path;
-use crate::diagnosis::observer::{EarlierLiar, MAX_SILENCE_MS, accused};
+use crate::diagnosis::observer::{EarlierLiar, MAX_SILENCE_MS, Programs, accused};
 use pbft_crypto::Digest;
 use pbft_message::{
-    BatchDigests, Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport,
+    Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport,
 };
 use pbft_network::DialProblem;
 use pbft_services::kv::AccountStatus;
@@ -39,8 +39,7 @@ pub struct Observation {
     pub(crate) uses_data: bool,
     /// The ids of the posted proposals.
     pub(crate) pending_proposals: Vec<Digest>,
-    /// The digests of the latest batches, according to each replica that answered.
-    pub(crate) batches: BTreeMap<ReplicaId, Vec<BatchDigests>>,
+    pub(crate) programs: Programs,
     /// The version of Landlock that confines the program of each replica that answered, or 0 if there is none.
     pub(crate) landlock_versions: BTreeMap<ReplicaId, u32>,
     /// This machine's clock, in microseconds since 1970.

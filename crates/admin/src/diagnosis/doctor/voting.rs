@@ -1,6 +1,5 @@
 //! Finds replicas that are running but stalled or not voting.
 
-use super::batches::{SPLIT_ADVICE, has_split};
 use super::finding::Finding;
 use super::observation::{FORK_ADVICE, Observation, non_voting_reason, unready_message, unready_reason};
 use crate::diagnosis::observer::NOT_VOTING;
@@ -20,9 +19,10 @@ pub fn has_hanging_program(observed: &Observation) -> bool {
     observed.reports.values().any(|report| hanging_program(observed, report).is_some())
 }
 
-/// The executor waits for the program without a time limit, because no clock may decide a result.
+/// Before the migration to rounds, the executor waits for the program without a time limit.
 fn hanging_program(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
-    if !observed.genesis.service.program || unready_reason(report) != "still" {
+    let has_rounds = observed.programs.values().any(|program| program.call_millis.is_some());
+    if !observed.genesis.service.program || has_rounds || unready_reason(report) != "still" {
         return None;
     }
     let words = unready_message(report);
@@ -54,7 +54,7 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "repairing" => warning(
             "Repairing",
             "is being repaired: it does not vote until it has stored a certified state",
-            "Wait for the other replicas to reach a stable checkpoint. If their states differ too, see docs/operate/divergence.md",
+            "Wait for the other replicas to reach a stable checkpoint. If their states differ too, see docs/operate/recovery.md",
         ),
         "recovering" => warning(
             "Recovering",
@@ -65,11 +65,6 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "halted" if observed.suspects_fork() => {
             let message = format!("replica {id} stopped voting, and the cluster's certificates may contradict each other");
             Some(Finding::critical("Halted", Some(id.0), message, FORK_ADVICE))
-        }
-        // The alarm's own advice needs a certified state to fetch.
-        "halted" if report.alarm.as_ref().is_some_and(|alarm| alarm.contains("--from-certificate")) && has_split(observed) => {
-            let message = format!("replica {id} stopped voting, because it computed another state than the one that was signed");
-            Some(Finding::critical("Halted", Some(id.0), message, SPLIT_ADVICE))
         }
         "halted" => {
             let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();

@@ -15,18 +15,21 @@ use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::call::{LANDLOCK_QUESTION, USED_BYTES_QUESTION};
 use pbft_message::{
-    Address, BATCHES_QUESTION, BatchDigests, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId,
+    Address, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, PROGRAM_QUESTION, ProgramStatus, ReplicaId,
     ReplicaReport, TimeoutReport, codec,
 };
 use pbft_network::DialProblem;
 use pbft_protocol::service::Usage;
-use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query, is_store};
+use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query, has_store, is_store};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
+
+/// The state of each program, according to its replica.
+pub type Programs = BTreeMap<ReplicaId, ProgramStatus>;
 
 /// Minimum time that the replicas get to answer a query.
 pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -293,15 +296,15 @@ impl Observer {
     /// Collects the replicas' lists of the accounts, which only a client can ask for.
     pub async fn accounts(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<AccountStatus>> {
         match &self.source {
-            Source::Client(client) if is_store(&self.members()) => self.ask_service(client, Query::Accounts.encode(), time).await,
+            Source::Client(client) if has_store(&self.members()) => self.ask_service(client, Query::Accounts.encode(), time).await,
             _ => BTreeMap::new(),
         }
     }
 
-    /// Collects the digests of the replicas' latest batches, which only a client or an operator can ask for. The store has none.
-    pub(crate) async fn batch_digests(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<BatchDigests>> {
+    /// Collects the replicas' accounts of their programs, which only a client or an operator can ask for.
+    pub async fn programs(&self, time: Duration) -> Programs {
         match self.client() {
-            Some(client) if !is_store(&self.members()) => ask_all(client, BATCHES_QUESTION, time).await,
+            Some(client) if self.members().service.program => ask_all(client, PROGRAM_QUESTION, time).await,
             _ => BTreeMap::new(),
         }
     }
@@ -422,8 +425,13 @@ async fn ask_all<T: Serialize + DeserializeOwned>(client: &Client, question: &[u
     let mut claims = BTreeMap::new();
     let collect = async {
         let Ok(mut answers) = client.query_service(question.to_vec()).await else { return };
+        let mut unanswered = BTreeSet::from_iter(client.connected());
         while let Some((replica, answer)) = answers.next_repeating().await {
             claims.extend(codec::decode(&answer).map(|claim| (replica, claim)));
+            // No relay carries these queries, so a replica without a connection would only use up the time.
+            if unanswered.remove(&replica) && unanswered.is_empty() && client.connected().len() <= claims.len() {
+                return;
+            }
         }
     };
     let _ = timeout(time, collect).await;

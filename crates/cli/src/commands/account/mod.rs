@@ -15,7 +15,7 @@ use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, SealedRange, SecretId};
 use pbft_text::size;
-use propose::PolicyOptions;
+pub use propose::PolicyOptions;
 
 /// Give each organisation its own keys, ranges and quota.
 ///

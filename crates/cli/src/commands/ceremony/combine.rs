@@ -4,8 +4,10 @@ use super::summary;
 use crate::commands::join::current_cluster_file;
 use pbft_admin::ceremony::combine::{Access, Cards, Founding};
 use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_admin::ceremony::{Card, CardError, ClusterFile, parse_name};
 use pbft_admin::options::{ServiceArguments, profile_parser};
+use pbft_message::ROUNDS_PROTOCOL;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::input::{input_name, read_input};
@@ -37,8 +39,8 @@ pub struct Combine {
     /// The network between the replicas, which sets the timers. The default is wan, or with --join that of the home.
     #[arg(long, value_parser = profile_parser())]
     profile: Option<Profile>,
-    /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota. This
-    /// is the default.
+    /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota. With
+    /// a program, each may read its whole state instead. This is the default.
     #[arg(long)]
     founder_accounts: bool,
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
@@ -88,12 +90,17 @@ impl Combine {
 
     fn founding(&self) -> Result<Founding, Failure> {
         let service = pbft_node::built_in::choose(&self.service)?.parameters;
-        let is_store = service.name == kv::NAME;
-        if !is_store && (self.accounts || self.founder_accounts) {
-            let message = format!("accounts apply only to the key-value store (kv), not to {:?}", service.name);
+        let is_before_rounds =
+            ServiceOptions::from(self.service_options).protocol_version.is_some_and(|version| version < ROUNDS_PROTOCOL);
+        let has_store = service.name == kv::NAME || (service.program && !is_before_rounds);
+        if !has_store && (self.accounts || self.founder_accounts) {
+            let message = format!(
+                "accounts apply only to the key-value store (kv) and, from protocol version 4, to programs; not to {:?}",
+                service.name
+            );
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
-        let access = if self.open || !is_store {
+        let access = if self.open || !has_store {
             Access::Open
         } else if self.accounts && !self.founder_accounts {
             Access::Accounts

@@ -78,7 +78,7 @@ impl Delete {
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
         let deletion = Action::Delete { keys: self.selected()?, previous: self.prev_kv };
         let Executed { revision, mut results, position } = self.options.run(async |cluster, receipts| {
-            let encoding = Encoding::of_version(cluster.client.chain().head().service_version());
+            let encoding = Encoding::of_version(cluster.client.chain().head().store_version());
             self.options.request(cluster, receipts, &Command::Action(deletion), encoding).await
         })?;
         let Some(ActionResult::Delete { deleted, previous, .. }) = results.pop() else { return Err(unexpected()) };

@@ -95,7 +95,7 @@ async fn print_versions(store: &Store, key: &[u8], printer: &mut Printer) -> Res
 
 /// The versions before the revision `oldest` that were purged, or that joint writes wrote or replaced. They hold no values.
 async fn older_versions(store: &Store, key: &[u8], oldest: u64) -> Result<Vec<OlderVersion>, Error> {
-    let version = store.client().chain().head().service_version();
+    let version = store.client().chain().head().store_version();
     if version < REGISTER_STORE_VERSION {
         return Ok(Vec::new());
     }

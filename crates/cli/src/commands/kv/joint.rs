@@ -109,7 +109,7 @@ fn report_write(options: &StoreOptions, write: &JointWrite) -> ExitCode {
 }
 
 fn warn_of_old_store(store: &Store) {
-    if store.client().chain().head().service_version() < REGISTER_STORE_VERSION {
+    if store.client().chain().head().store_version() < REGISTER_STORE_VERSION {
         print_warning(
             "before store version 5, a suspended key's proposals and approvals still count, and only the history records a joint \
              write: have the operators run pbft change version --service-version 7",

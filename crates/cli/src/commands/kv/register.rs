@@ -116,7 +116,7 @@ impl Register {
 }
 
 fn has_register(chain: &Chain) -> bool {
-    chain.head().service_version() >= REGISTER_STORE_VERSION
+    chain.head().store_version() >= REGISTER_STORE_VERSION
 }
 
 /// The changes from before the store had a register. Only their hand-offs record them.

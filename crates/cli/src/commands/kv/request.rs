@@ -63,6 +63,8 @@ impl RequestOptions {
         encoding: Encoding,
     ) -> Result<Executed, Failure> {
         require_data_access(&cluster.client)?;
+        // A program would take the bytes of an operation for a call.
+        let encoding = if cluster.genesis.service.program { Encoding::Command } else { encoding };
         let store = Store::new(cluster.client.clone());
         let store = if self.as_stored { store.as_stored() } else { store };
         let sealed = store.seal(command).await.map_err(|error| connection::failure(&store, error))?;

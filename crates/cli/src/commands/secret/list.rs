@@ -57,7 +57,7 @@ async fn fetch(store: &Store) -> Result<(Arc<SealedRanges>, Vec<Listed>), Error>
 /// The number of readable values that need each secret, among the keys that have been unsealed.
 async fn count_unsealed(store: &Store) -> Result<BTreeMap<SecretId, u64>, Error> {
     let mut needs = BTreeMap::<SecretId, u64>::new();
-    let has_seals = store.client().chain().head().service_version() >= REGISTER_STORE_VERSION;
+    let has_seals = store.client().chain().head().store_version() >= REGISTER_STORE_VERSION;
     if !has_seals || require_data_access(store.client()).is_err() {
         return Ok(needs);
     }

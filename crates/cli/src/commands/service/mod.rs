@@ -1,6 +1,6 @@
 //! `pbft service`: commands for the authors of a service program.
 
-mod batch;
+mod round;
 mod test;
 
 use pbft_os::ExitCode;
@@ -15,14 +15,14 @@ pub struct ServiceCommand {
 #[derive(clap::Subcommand)]
 enum ServiceSubcommand {
     Test(test::Test),
-    Batch(batch::Batch),
+    Round(round::Round),
 }
 
 impl ServiceCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             ServiceSubcommand::Test(command) => command.run(),
-            ServiceSubcommand::Batch(command) => command.run(),
+            ServiceSubcommand::Round(command) => command.run(),
         }
     }
 }

@@ -4,9 +4,9 @@ use indicatif::HumanBytes;
 use pbft_client::command::client_home::read_genesis;
 use pbft_crypto::Digest;
 use pbft_message::Genesis;
+use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{FormatOption, by_ok, escape_path, print_text, print_warning};
-use pbft_os::{ExitCode, ServiceConfig};
 use pbft_protocol::service::Service;
 use pbft_recovery::Error;
 use pbft_recovery::snapshot::{Extent, Replica, Saved, save};
@@ -87,8 +87,8 @@ pub fn replica_in(home: &Path, http: Option<SocketAddr>) -> Result<Replica<'_>, 
     Ok(Replica { home, genesis, http, listen })
 }
 
-/// The built-in service, for a backup that needs a replay. A program is never started, because the home that names its command
+/// The service, for a backup that needs a replay. A program is never started, because the home that names its command
 /// may belong to another user or organisation.
 pub fn service_of(genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
-    pbft_node::built_in::service(&genesis.service, &ServiceConfig::default(), &[]).map_err(|_| BackupError::NeedsReplay.into())
+    pbft_node::built_in::service_for_replay(genesis, None, &[]).map_err(|_| BackupError::NeedsReplay.into())
 }

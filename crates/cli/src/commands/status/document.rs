@@ -2,6 +2,7 @@
 
 use pbft_admin::ceremony::Names;
 use pbft_admin::diagnosis::observer::{NOT_VOTING, RaisedTimeout};
+use pbft_admin::diagnosis::programs::describe_builds;
 use pbft_admin::diagnosis::status::{Problem, Status};
 use pbft_admin::options::rotation_note;
 use pbft_crypto::Digest;
@@ -25,6 +26,9 @@ pub struct StatusDocument {
     /// The replica whose view this is, if the home is a replica's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seen_by: Option<ReplicaId>,
+    /// The builds of the program, in words for the table.
+    #[serde(skip)]
+    pub builds: Vec<String>,
     /// Only the table has this note.
     #[serde(skip)]
     pub rotation_note: Option<&'static str>,
@@ -50,6 +54,18 @@ pub struct ReplicaStatus {
     pub report: Option<Report>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub raised_timeout: Option<RaisedTimeout>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub program: Option<Program>,
+}
+
+/// A replica's unverified report of its program.
+#[derive(Debug, Serialize)]
+pub struct Program {
+    /// The highest version that it implements. `None` if it is not running.
+    pub version: Option<u32>,
+    pub build: Option<String>,
+    /// The time limit of a call. `None` if the cluster has not migrated to rounds.
+    pub call_time_ms: Option<u64>,
 }
 
 /// A replica's unverified report.
@@ -88,7 +104,7 @@ pub struct Details {
 
 impl StatusDocument {
     pub fn new(chain: &Chain, names: &Names, status: Status, seen_by: Option<ReplicaId>) -> Self {
-        let Status { reports, raised_timeouts, proven_faulty, problem, cause } = status;
+        let Status { reports, raised_timeouts, programs, proven_faulty, problem, cause } = status;
         let genesis = chain.head().amended();
         let replica = |id: ReplicaId| ReplicaStatus {
             replica: id.0,
@@ -96,6 +112,11 @@ impl StatusDocument {
             reachable: reports.contains_key(&id),
             report: reports.get(&id).map(|report| Report::new(report, genesis, seen_by.is_none_or(|own| own == id))),
             raised_timeout: raised_timeouts.get(&id).cloned(),
+            program: programs.get(&id).map(|program| Program {
+                version: program.version,
+                build: program.build.clone(),
+                call_time_ms: program.call_millis,
+            }),
         };
         Self {
             ok: problem.is_none(),
@@ -107,6 +128,7 @@ impl StatusDocument {
             replicas: genesis.replica_ids().map(replica).collect(),
             proven_faulty,
             seen_by,
+            builds: describe_builds(&programs),
             rotation_note: rotation_note(genesis, reports.values()),
             error: problem.map(|problem| StatusError::new(problem, cause)),
         }
@@ -161,7 +183,8 @@ mod tests {
 
     #[test]
     fn a_replica_status_serialises_with_its_json_keys() {
-        let status = ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None, raised_timeout: None };
+        let status =
+            ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None, raised_timeout: None, program: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
         let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..healthy().reports.remove(&ReplicaId(1)).unwrap() };
         let json = |is_own| serde_json::to_value(Report::new(&report, &healthy().genesis, is_own)).unwrap();

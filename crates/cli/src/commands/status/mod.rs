@@ -20,6 +20,7 @@ use pbft_text::escape;
 /// `evidence` counts the proofs that it holds against any replica; they are verified, and a replica that lied is named.
 /// `refused` counts its refusals by reason. With a replica's home, the other rows show what that replica last heard.
 /// A note below the table names each replica that is not ready or has raised its timeout, and gives the reason.
+/// If the service is a program, a further note gives the build that each replica runs.
 ///
 /// The exit code is 5 if fewer than a quorum of replicas are reachable and voting.
 #[derive(clap::Args)]
@@ -68,6 +69,9 @@ fn show(document: &StatusDocument) {
         if let Some(raised) = &status.raised_timeout {
             print_text(&format!("replica {} {raised}", label(status)));
         }
+    }
+    for build in &document.builds {
+        print_text(&format!("the program has {build}"));
     }
     if let Some(note) = document.rotation_note {
         print_text(note);

@@ -27,7 +27,7 @@ fn a_call_gets_its_result_or_refusal_despite_a_liar() {
     }
     assert_error(network.json_with_input(&["call"], b"\n"), 2, "Usage");
     assert_contains(network.shell().fail("call pay bob 5", 2, "Usage"), r#"put it in quotes, as in pbft call "pay bob 5""#);
-    assert_contains(network.shell().fail("put a 1", 3, "WrongService"), "use pbft call");
+    assert_contains(network.shell().fail("put a 1", 4, "PermissionDenied"), "use `pbft call`");
     network.refuse("call open --home net/operator", "PermissionDenied");
 }
 

@@ -81,6 +81,7 @@ fn outside_test_networks_only_authenticated_callers_call_and_each_has_its_own_ke
     for body in [PAY, r#"{"operation": "total", "read": true}"#] {
         assert_contains(gateway.call(Caller::Anonymous, "order-17", body), refusal);
     }
+    assert_eq!(gateway.plain.request("POST /v3/kv/range HTTP/1.1", r#"{"key": "YQ=="}"#).0, 401);
     assert_eq!(gateway.plain.request("POST /v1/call HTTP/1.1\r\nAuthorization: anything", PAY).0, 401);
     fs::set_permissions(&gateway.socket, Permissions::from_mode(0o777)).unwrap();
     assert_contains(gateway.call(Caller::OnSocket, "order-17", PAY), refusal);

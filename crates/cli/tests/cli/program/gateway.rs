@@ -51,7 +51,9 @@ fn the_gateway_answers_calls_under_its_guards(network: &Network) {
     assert_eq!(call(json!({ "operation": "steal" })), (200, json!({ "ok": false, "refused": "unknown operation" })));
     assert_eq!([json!({}), json!({ "operation": "open", "raed": true })].map(|body| call(body).0), [400, 400]);
     assert_eq!(post(&gateway, "\r\nOrigin: http://page.test", json!({ "operation": "open" })).0, 403);
-    assert_eq!(gateway.error("kv/put", "{}"), "501 12 pbft: this cluster's service is not the key-value store: use POST /v1/call");
+    assert_contains(gateway.error("kv/put", r#"{"key": "YQ=="}"#), "403 7 ");
+    let all_keys = gateway.request("POST /v3/kv/range HTTP/1.1", r#"{"key": "AA==", "range_end": "AA=="}"#).1;
+    assert_contains(all_keys, r#""value":"MTAwMA==""#);
     assert_eq!(["/health", "/readyz", "/v1/call"].map(|path| gateway.get(path).0), [200, 200, 405]);
     assert_contains(gateway.get("/metrics").1, "pbft_gateway_requests_total{method=\"Call\",code=\"Ok\"} 3\n");
 }

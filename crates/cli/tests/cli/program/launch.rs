@@ -111,10 +111,11 @@ fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
         shell.succeed(&format!("ceremony card {name} --address {name}.example.org:7100"));
     }
     let combine = "ceremony combine a/a.card b/b.card c/c.card d/d.card --service ./ledger --quota 1GiB";
-    shell.fail(&format!("{combine} --accounts"), 2, "Usage");
+    shell.fail(&format!("{combine} --accounts --protocol-version 3"), 2, "Usage");
     let summary = shell.succeed(combine);
     assert_eq!(summary["description"][2], "Its service is the program \"ledger\", which decides what each client may do.");
     assert_contains(summary["description"][3].as_str().unwrap(), "The service has version 1, quota 1 GiB.");
+    assert_eq!(summary["description"][4], "The account a may read the program's whole state.");
     assert_eq!(summary["warnings"], serde_json::json!([]));
     let adopt = format!("ceremony adopt cluster.toml a --words {}", summary["words"].as_str().unwrap().replace(' ', "-"));
     let warning = "a/replica needs the command of the service's program: give --service COMMAND, or set command under [service] in \
@@ -126,51 +127,23 @@ fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
 }
 
 #[test]
-#[ignore = "a long scenario"]
-fn a_program_that_does_not_start_costs_only_its_replica() {
+fn r40_a_replica_without_a_working_program_is_not_ready_but_keeps_voting() {
     let mut network = ledger_network(None);
-    let other = format!("echo '{}'; read line", HELLO.replace("ledger", "auction"));
-    for (command, cause) in [
-        (None, "the service \"ledger\" is a program: set its command"),
-        (Some(&["./missing"][..]), "127"),
-        (Some(&["sh", "-c", "echo rubbish | tr a-z A-Z; read line"]), "RUBBISH"),
-        (Some(&["sh", "-c", &other]), "the program is the service \"auction\", but the genesis names \"ledger\""),
-    ] {
-        restart_with(&mut network, command);
-        let (code, message) = last_message(&mut network);
-        assert_contains(message, cause);
-        assert_eq!(code, Some(3));
-    }
-    assert_eq!(call(&network.client(), "open"), "1000");
-}
-
-#[test]
-fn a_program_that_crashes_or_prints_rubbish_costs_only_its_replica() {
-    let mut network = ledger_network(None);
-    for (failure, cause) in [("exit 42", "42"), ("echo RUBBISH; read line", "RUBBISH")] {
-        fs::write(network.home(3).join("bad.sh"), format!("echo '{HELLO}'; read line; {failure}")).unwrap();
-        restart_with(&mut network, Some(&["sh", "bad.sh"]));
-        assert_eq!(call(&network.client(), "open"), "1000");
-        let (code, message) = last_message(&mut network);
-        assert_contains(message, cause);
-        assert_eq!(code, Some(6));
-    }
-    restart_with(&mut network, Some(&["sh", "-c", &format!("exec {}", ledger())]));
-    network.kill(2);
-    assert_eq!(call(&network.client(), "pay bob 5"), "paid");
-}
-
-#[test]
-#[ignore = "a long scenario"]
-fn an_idle_replica_reports_that_its_program_has_ended() {
-    let mut network = ledger_network(None);
-    let script = format!("echo '{HELLO}'; until test -e end; do sleep 0.05; done; echo 'out of luck' >&2; exit 42");
-    restart_with(&mut network, Some(&["sh", "-c", &script]));
-    network.wait_for_connections();
-    fs::write(network.home(3).join("end"), "").unwrap();
+    restart_with(&mut network, None);
     let (code, message) = last_message(&mut network);
-    assert_contains(message, "between calls, the program ended (exit status: 42); its standard error ends with: out of luck");
-    assert_eq!(code, Some(6));
+    assert_contains(message, "the service \"ledger\" is a program: set its command");
+    assert_eq!(code, Some(3));
+
+    restart_with(&mut network, Some(&["./late"]));
+    network.kill(2);
+    assert_eq!(call(&network.client(), "open"), "1000");
+    let unready = || network.json(&["status"]).1["replicas"][3]["unready"].as_str().map(str::to_owned);
+    eventually("the replica to name its program", || unready().filter(|reason| reason.contains("its program does not start")));
+
+    network.shell().write("net/replica-3/late.new", format!("#!/bin/sh\nexec {}\n", ledger()));
+    network.shell().script("cd net/replica-3 && chmod +x late.new && mv late.new late");
+    eventually("the replica to be ready", || unready().is_none().then_some(()));
+    assert_eq!(call(&network.client(), "balance"), "1000");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 mod call;
 mod callers;
 mod confinement;
-mod divergence;
+mod failures;
 mod gateway;
 mod launch;
 mod operate;

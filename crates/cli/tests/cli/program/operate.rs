@@ -35,8 +35,8 @@ fn with_service(network: &Network, line: &str, service: &str) -> (i32, serde_jso
 }
 
 #[test]
-fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_file() {
-    let mut network = ledger_network(None);
+fn r22_before_the_migration_a_backup_needs_no_program_and_recover_takes_its_command_from_no_file() {
+    let mut network = Network::start_with(None, &["--service", &ledger(), "--protocol-version", "3"]);
     assert_eq!([call(&network, "open"), call(&network, "pay bob 5")], ["1000", "paid"]);
     network.succeed("status --wait-stable");
     assert_eq!(call(&network, "pay bob 1"), "paid");
@@ -49,7 +49,7 @@ fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_file() {
     let replicas = network.successor_replicas();
     let from_home = format!("recover net/replica-1 {replicas} --output successor --home net/replica-1");
     let missing = network.shell().fail(&from_home, 3, "Configuration");
-    assert_contains(missing, "the service \"ledger\" is a program, which must replay the batches: give --service COMMAND");
+    assert_contains(missing, "so its program must run these calls again: give --service COMMAND");
     assert!(!network.folder().join("successor").exists());
 
     // The backup has the certificate that reveals a program with other rules.
@@ -110,7 +110,13 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     (0..4).for_each(|replica| set_command(&network, replica, &second_ledger()));
     network.restart_all();
     assert_eq!(call(&network, "burn 1"), "unknown operation");
-    network.succeed(&raise);
+    let build = eventually("all programs to start", || {
+        let status = network.succeed("status");
+        let builds: Option<Vec<&str>> = (0..4).map(|replica| status["replicas"][replica]["program"]["build"].as_str()).collect();
+        Some(builds?[0].to_owned())
+    });
+    let named = format!("version 2 of the program is build {build} at replicas 0, 1, 2 and 3");
+    assert_contains(network.succeed(&raise)["warnings"].to_string(), &named);
     assert_eq!(call(&network, "burn 1"), "burnt");
     let lowered = network.succeed(&format!("change quota 1KiB {AS_OPERATOR}"));
     assert_eq!(lowered["warnings"], json!(["if the service holds more than the quota of 1 KiB, writes that grow it are refused"]));
@@ -124,8 +130,7 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
 
     let replicas = network.successor_replicas();
     let recover = format!("recover backup net/replica-1 net/replica-2 {replicas} --output successor {AS_OPERATOR}");
-    let (code, recovered) = with_service(&network, &recover, &second_ledger());
-    assert_eq!(code, 0, "{recovered}");
+    assert!(network.succeed(&recover)["revisions"].is_array());
     network.succeed(&format!("proposal show successor/proposal.toml {AS_OPERATOR}"));
     network.start_successor();
     assert_eq!([call(&network, "burn 2"), call(&network, "balance")], ["burnt", "997"]);
@@ -135,4 +140,25 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     let verifier = checkout().join("deploy/verify_receipt.py");
     network.shell().script(&format!("python3 '{}' receipt --genesis successor/genesis.toml", verifier.display()));
     eventually("a backup of the successor", || (network.line("snapshot save new-0 second").code == 0).then_some(()));
+}
+
+#[test]
+fn r40_a_migration_survives_kill_9_and_gives_nobody_new_rights_until_the_operators_do() {
+    let mut network = Network::start_with(None, &["--service", &ledger(), "--protocol-version", "3"]);
+    assert_eq!([call(&network, "open"), call(&network, "pay bob 5")], ["1000", "paid"]);
+    let migrate = format!("change call-time 7s {AS_OPERATOR}");
+    assert_contains(network.shell().fail(&migrate, 4, "InvalidChange"), "pbft change version --protocol-version 4");
+    network.succeed(&format!("change version --protocol-version 4 {AS_OPERATOR}"));
+    wait_for_epoch(&network, 1, 4);
+    assert_contains(network.line("doctor").text(), "has not migrated to rounds");
+    assert_contains(network.line("get bob").stderr, "pbft change call-time");
+    network.succeed(&migrate);
+    network.kill_all();
+    network.restart_all();
+    assert_eq!([call(&network, "pay bob 2"), call(&network, "balance bob")], ["paid", "7"]);
+    assert_eq!(network.succeed("status")["replicas"][0]["program"]["call_time_ms"], 7000);
+
+    network.shell().fail("get bob", 4, "PermissionDenied");
+    network.succeed(&format!("account grant default --read =bob {AS_OPERATOR}"));
+    assert_eq!(network.line("get bob").text(), "7");
 }

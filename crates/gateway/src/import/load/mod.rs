@@ -96,7 +96,7 @@ impl Load {
     async fn put_all(&mut self, destination: &Destination<'_>, mut progress: impl FnMut(&Loaded)) -> Result<Loaded, LoadError> {
         let Destination { store, login, check, configuration } = destination;
         let parameters = &configuration.amended().parameters;
-        let encoding = Encoding::of_version(configuration.service_version());
+        let encoding = Encoding::of_version(configuration.store_version());
         let mut loaded = Loaded::default();
         let mut next = Some(Vec::new());
         let mut waves = Waves::new(store.client());

@@ -139,7 +139,6 @@ impl Compactor<'_> {
             records.extend(slot.own_prepare.as_ref().map(|prepare| Record::Prepare((**prepare).clone())));
             records.extend(slot.own_commit.as_ref().map(|commit| Record::Commit((**commit).clone())));
         }
-        records.extend(self.checkpoints.withdrawn().filter(|last| *last > self.log.low()).map(Record::Withdrawn));
         records.extend(self.view_changes.own().map(|change| Record::ViewChange((**change).clone())));
         records.extend(self.view_changes.built().map(|new_view| Record::NewView((**new_view).clone())));
         records.extend(self.checkpoints.own().values().map(|checkpoint| Record::Checkpoint((**checkpoint).clone())));

@@ -42,8 +42,7 @@ impl RollbackCheck<'_> {
         });
         let checkpoint = checkpoint.as_ref().filter(|checkpoint| checkpoint.replica == id).is_some_and(|lost| {
             let own = self.checkpoints.own().get(&lost.sequence);
-            let is_binding = lost.sequence > self.log.low() && !self.checkpoints.is_withdrawn(lost.sequence);
-            is_binding && own.is_none_or(|own| own.digest != lost.digest)
+            lost.sequence > self.log.low() && own.is_none_or(|own| own.digest != lost.digest)
         });
         pre_prepare || prepare || commit || checkpoint || view_change || new_view
     }

@@ -7,10 +7,11 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::transfer::send::Sender;
+use pbft_message::round::MAX_REPORT_BYTES;
 use pbft_message::{ClientId, Request, RequestRefusal, Signed, Verified};
 
 /// The size limit of a clock report, in bytes (R25).
-const MAX_REPORT_BYTES: usize = 256;
+const MAX_CLOCK_REPORT_BYTES: usize = 256;
 
 /// Adds requests to the pool, and relays them.
 pub(crate) struct Relayer<'a> {
@@ -52,8 +53,10 @@ impl Relayer<'_> {
 
     /// Keeps a faulty replica from filling the pool and the journals with requests of its own.
     fn check_report_size(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
-        let is_of_replica = || self.context.members().replicas.iter().any(|entry| entry.signing_key == request.client.0);
-        if request.size() > MAX_REPORT_BYTES && is_of_replica() { Err(RequestRefusal::Malformed) } else { Ok(()) }
+        let members = self.context.members();
+        let max_bytes = if members.allows_rounds() { MAX_REPORT_BYTES } else { MAX_CLOCK_REPORT_BYTES };
+        let is_of_replica = || members.replicas.iter().any(|entry| entry.signing_key == request.client.0);
+        if request.size() > max_bytes && is_of_replica() { Err(RequestRefusal::Malformed) } else { Ok(()) }
     }
 
     /// Relays a request to the primary, or to all replicas if it is its client's lowest: backups run a timer only for that one

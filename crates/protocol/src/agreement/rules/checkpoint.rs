@@ -73,22 +73,12 @@ impl Rules<'_> {
         if known.is_some_and(|known| known.digest == digest) {
             return Err(Rejection::Duplicate);
         }
-        if known.is_some() && !self.expects_corrections(sequence) {
+        if known.is_some() {
             self.output.report(Event::Alarm(Alarm::TwoCheckpoints(sequence, replica)));
             return Err(Rejection::ConflictingVote);
         }
         self.checkpoints.votes.entry(sequence).or_default().insert(replica, checkpoint);
         Ok(())
-    }
-
-    /// Whether the service is known to have computed different states at `sequence`, so that correct replicas may sign again.
-    ///
-    /// A second CHECKPOINT then replaces the first. That gives a liar nothing, because it could have sent the second one first.
-    fn expects_corrections(&self, sequence: SequenceNumber) -> bool {
-        let votes = || self.checkpoints.votes_at(sequence);
-        let can_spare = self.members.replica_count().saturating_sub(self.members.quorum());
-        let is_outvoted = |digest: Digest| votes().filter(|vote| vote.digest != digest).count() > can_spare;
-        self.checkpoints.is_withdrawn(sequence) || votes().all(|vote| is_outvoted(vote.digest))
     }
 
     /// The certificate that the state of `vote` is *stable*: matching CHECKPOINTs of a quorum.

@@ -10,8 +10,8 @@ use crate::service::{
 };
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, BATCHES_QUESTION, ClientEdits, ClientId, ClientQuestion, ClientStatus, ClusterOperation, PolicyChange,
-    PolicyRefusal, Revisions, SAFEGUARDS_PROTOCOL, codec,
+    AccessEvent, Approval, ClientEdits, ClientId, ClientQuestion, ClientStatus, ClusterOperation, PolicyChange, PolicyRefusal,
+    Revisions, SAFEGUARDS_PROTOCOL, codec,
 };
 
 impl<S: Service> BatchExecutor<S> {
@@ -44,9 +44,6 @@ impl<S: Service> BatchExecutor<S> {
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
         if let Some(question) = ClientQuestion::decode(question) {
             return (self.executed >= question.after).then(|| codec::encode(&self.clients.status(question.client)));
-        }
-        if question == BATCHES_QUESTION {
-            return Some(self.recent.encode());
         }
         let answer = self.service.as_queries().map_or(Some(Vec::new()), |queries| queries.query(client, question, bookmark));
         if self.storage_failure().is_some() {
@@ -116,7 +113,8 @@ impl<S: Service> BatchExecutor<S> {
 
     /// Whether the executor or the service can apply the edits of a change. If not, its request runs as an ordinary one.
     pub(super) fn takes_edits_of(&self, change: &PolicyChange) -> bool {
-        self.policy().is_some() || self.client_edits_of(change).is_some()
+        // A program's cluster migrates to rounds by the change that gives it its first policy (R40).
+        self.policy().is_some() || self.genesis.allows_rounds() || self.client_edits_of(change).is_some()
     }
 
     fn client_edits_of(&self, change: &PolicyChange) -> Option<ClientEdits> {

@@ -40,7 +40,12 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The request with which `replica` reports that its clock reads `clock`.
     pub fn clock_report(&self, replica: ClientId, clock: u64) -> Request {
-        let operation = [REPORT_PREFIX, &self.executed.0.to_le_bytes()].concat();
+        self.report_with(replica, clock, &[REPORT_PREFIX, &self.executed.0.to_le_bytes()].concat())
+    }
+
+    /// The request with which `replica` reports anything else. It states the clock too.
+    #[doc(hidden)]
+    pub fn report_with(&self, replica: ClientId, clock: u64, operation: &[u8]) -> Request {
         Request { client: replica, timestamp: self.report_timestamp(replica, clock), operations: Blobs::new(&[operation]) }
     }
 

@@ -1,7 +1,7 @@
 //! The executor's part in a change of epoch: it runs cluster operations, and enforces the end of an epoch (R22).
 
 use super::BatchExecutor;
-use crate::execution::service_setup::{check_versions, configure};
+use crate::execution::service_setup::{check_program_version, check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
     AccessEvent, Amendment, Change, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
@@ -53,7 +53,10 @@ impl<S: Service> BatchExecutor<S> {
     /// Decides whether this replica should sign [`Ready`] for an action. Returns the next configuration, if it is a change.
     pub fn check_action(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
         let next = self.check_against_state(action)?;
-        next.iter().try_for_each(|next| check_versions(next, &self.service))?;
+        if let Some(next) = &next {
+            check_versions(next, &self.service)?;
+            check_program_version(self.configuration(), next, &self.service)?;
+        }
         Ok(next)
     }
 

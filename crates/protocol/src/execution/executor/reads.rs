@@ -2,10 +2,10 @@
 
 use super::BatchExecutor;
 use crate::agreement::ReadBarrier;
-use crate::service::{Capabilities, Context, Readout, Service};
+use crate::service::{Capabilities, Context, LaterResult, Readout, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::call::{as_read_only, refusal};
-use pbft_message::{Blobs, ClientStatus, MARKED_READS_PROTOCOL, Read, ReadAnswer};
+use pbft_message::{Blobs, ClientStatus, Epoch, MARKED_READS_PROTOCOL, Read, ReadAnswer};
 
 /// Larger results are ordered. On a slow link their answers would miss the client's deadline, and delay its replies.
 const MAX_ANSWER_BYTES: usize = 256 << 10;
@@ -50,15 +50,43 @@ impl<S: Service> BatchExecutor<S> {
         if !self.has_passed(barrier) {
             return None;
         }
-        let is_client =
-            matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer);
-        let limit = self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES);
-        let reads = self.service.as_reads().filter(|_| is_client);
+        let limit = self.max_answer_bytes();
+        let reads = self.service.as_reads().filter(|_| self.is_from_client(read, peer));
         let Readout { revision, mut results } =
             reads.map(|reads| reads.read(read.client, &read.operations, limit)).unwrap_or_default();
         if results.iter().map(Vec::len).sum::<usize>() > limit || self.storage_failure().is_some() {
             results.clear();
         }
         Some(ReadAnswer { nonce: read.nonce, epoch: barrier.epoch(), revision, results: Blobs::new(&results) })
+    }
+
+    /// Hands a read whose barrier is passed to the service's program (R40). Returns none if [`read`](Self::read) is to answer it.
+    #[doc(hidden)]
+    pub fn begin_read(&self, read: &Read, peer: PublicKey) -> Vec<LaterResult> {
+        let rounds = self.service.as_rounds().filter(|_| self.is_from_client(read, peer));
+        rounds.map(|rounds| rounds.begin_read(read.client, &read.operations)).unwrap_or_default()
+    }
+
+    /// The answer to a read that [`begin_read`](Self::begin_read) has begun in `epoch`, with the first results that are there and fit.
+    #[doc(hidden)]
+    pub fn finish_read(&self, nonce: u64, epoch: Epoch, later: &[LaterResult]) -> ReadAnswer {
+        let mut room = self.max_answer_bytes();
+        let mut results = Vec::new();
+        if self.storage_failure().is_none() {
+            for result in later.iter().map_while(|result| result.get()?.as_ref()) {
+                let Some(left) = room.checked_sub(result.len()) else { break };
+                room = left;
+                results.push(result);
+            }
+        }
+        ReadAnswer { nonce, epoch, revision: 0, results: Blobs::new(&results) }
+    }
+
+    fn max_answer_bytes(&self) -> usize {
+        self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES)
+    }
+
+    fn is_from_client(&self, read: &Read, peer: PublicKey) -> bool {
+        matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer)
     }
 }

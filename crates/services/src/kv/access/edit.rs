@@ -4,9 +4,10 @@ use super::key_set::{Interval, KeySet};
 use super::policy::{Account, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_ACCOUNTS, MAX_LEASES, MAX_USER_NAME_BYTES, Policy, Right};
 use super::sealed::SealedRange;
 use crate::kv::version::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, ZONES_STORE_VERSION};
-use pbft_message::{ClientEntry, ClientId, ClientRole, ClusterAction, MembershipOperation, codec};
+use pbft_message::{ClientEntry, ClientId, ClientRole, ClusterAction, MembershipOperation, PROGRAM_STORE_VERSION, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 /// The primary serves clients in turn, so this also limits an account's share of the ordering.
 const MAX_KEYS_PER_ACCOUNT: usize = 64;
@@ -16,6 +17,8 @@ const MAX_SEALED_RANGES: usize = 256;
 /// Every client that writes reads the sealed ranges again and again, so they must stay small.
 const MAX_SEALED_BYTES: usize = 64 << 10;
 const MAX_POLICY_BYTES: usize = 2 << 20;
+/// The time limits that a program's call can have, in milliseconds.
+pub const CALL_MILLIS: RangeInclusive<u64> = 1_000..=600_000;
 
 /// One step of a change to the policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +36,9 @@ pub enum PolicyEdit {
     Seal(SealedRange),
     /// Lets new values in the sealed range with exactly these keys be plain.
     Unseal(Interval),
+    /// Sets the time limit of a program's call, in milliseconds. Alone in the first change of the policy, it also migrates a cluster
+    /// that started before protocol version 4 (R40).
+    CallTime(u64),
 }
 
 /// A change to one account.
@@ -85,6 +91,18 @@ impl PolicyEdit {
             Self::Account(..) | Self::Guard(_) | Self::Unguard(_) => ACCESS_STORE_VERSION,
             Self::AppendOnly(_) => ZONES_STORE_VERSION,
             Self::Seal(_) | Self::Unseal(_) => SEALING_STORE_VERSION,
+            Self::CallTime(_) => PROGRAM_STORE_VERSION,
+        }
+    }
+
+    /// Whether the edit applies to a store that holds a program's state, or to one that does not. A program would pass by guards
+    /// and seals.
+    #[doc(hidden)]
+    pub const fn suits(&self, is_programs: bool) -> bool {
+        match self {
+            Self::Account(..) => true,
+            Self::CallTime(_) => is_programs,
+            Self::Guard(_) | Self::Unguard(_) | Self::AppendOnly(_) | Self::Seal(_) | Self::Unseal(_) => !is_programs,
         }
     }
 
@@ -138,6 +156,9 @@ impl Policy {
                 self.append_only.remove(keys);
                 let removed = self.guards.extract_if(.., |guard| guard.keys == *keys).count();
                 require(removed > 0, || format!("there is no guard on exactly {keys}: see pbft account list"))
+            }
+            PolicyEdit::CallTime(millis) => {
+                require(CALL_MILLIS.contains(millis), || "a call's time must be from 1s to 10m".to_owned())
             }
             PolicyEdit::Seal(range) => self.seal(range),
             PolicyEdit::Unseal(keys) => {

@@ -20,7 +20,7 @@ mod users;
 mod writer;
 
 pub(super) use caller::Caller;
-pub use edit::{AccountEdit, PolicyEdit, PolicyError};
+pub use edit::{AccountEdit, CALL_MILLIS, PolicyEdit, PolicyError};
 pub use exposure::Exposure;
 pub(super) use founders::founding_edits;
 pub(super) use joint::{Proposal, Withdrawals};

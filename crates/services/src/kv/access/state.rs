@@ -140,7 +140,9 @@ impl Access {
 
     /// Whether every client may do everything.
     pub fn is_open(&self) -> bool {
-        !self.has_accounts() && self.data(DEFAULT_ID).is_some_and(|data| !data.users.is_enabled)
+        // Revision 0 of a program's policy gives no right to write.
+        let may_write = self.policy().accounts.first().is_some_and(|default| !default.write.intervals().is_empty());
+        !self.has_accounts() && may_write && self.data(DEFAULT_ID).is_some_and(|data| !data.users.is_enabled)
     }
 
     pub fn account_of(&self, client: ClientId) -> AccountId {

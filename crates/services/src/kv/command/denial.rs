@@ -23,4 +23,8 @@ pub enum Denial {
         "permission denied: a value in a sealed range must be sealed with its current secret, and cannot be compared; see `pbft secret list`"
     )]
     Sealed,
+    #[error("permission denied: these keys are a program's state, which only its calls change; use `pbft call`")]
+    Program,
+    #[error("the program's state cannot be read before the cluster has migrated; its operators can run `pbft change call-time`")]
+    NotMigrated,
 }

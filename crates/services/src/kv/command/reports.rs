@@ -15,7 +15,7 @@ pub struct PolicyReport {
 }
 
 /// The space that an account uses, and its limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountUsage {
     /// The bytes that count towards its quota.
     pub used_bytes: u64,

@@ -150,6 +150,10 @@ impl Response {
         if bytes.is_empty() {
             return Err(StoreError::ResultTooLarge);
         }
+        // A program's cluster that has not migrated takes the command for a call.
+        if pbft_message::call::refusal_text(bytes) == Some(pbft_message::call::NOT_UTF8) {
+            return Err(super::Denial::NotMigrated.into());
+        }
         // Version 1 answers `KvResult::Error`, whose tag is neither `Ok` nor `Err`.
         codec::decode(bytes).unwrap_or(Err(StoreError::Unsupported)).map_err(StoreError::into_received)
     }

@@ -21,6 +21,7 @@ impl KeyValueStore {
         command: &Command,
     ) -> Result<Response, StoreError> {
         command.check(&self.limits)?;
+        self.check_program_allows(command)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
         let time = self.batch_time(context.time);
         let debtor = if command.reads_only_policy() { self.policy_debtor(context.client) } else { self.debtor(context.client) };

@@ -7,6 +7,9 @@
 //! | 1, a lease, a key | | |
 //! | 2, the key of a row of the register | an account | the row's value |
 //!
+//! A program's store keeps a short value and its stamp in the metadata instead, before the stamp's length, so that a lookup reads it.
+//! Other stores do not, because a purge (R39) erases values only from the log.
+//!
 //! A failed read is recorded in the table, and the caller continues as if nothing was found. The store must therefore check
 //! [`MapTable::failure`] before it gives out a result.
 
@@ -28,17 +31,21 @@ const LEASE_PREFIX: u8 = 1;
 const REGISTER_PREFIX: u8 = 2;
 /// Enough space for most keys.
 const USUAL_KEY_BYTES: usize = 128;
+/// The longest value and stamp in the index. Compaction rewrites the index many times, which for more bytes costs more than a read.
+const MAX_SHORT_RECORD_BYTES: usize = 112;
 
 /// The sizes of a map's chunks, and the place where they are kept.
 #[derive(Clone, Debug)]
 pub(in crate::kv) struct Storage {
     pub sizes: Sizes,
     pub chunks: Arc<dyn ChunkStore>,
+    pub keeps_short_values: bool,
 }
 
 #[derive(Debug)]
 pub(in crate::kv) struct MapTable {
     map: ChunkMap,
+    keeps_short_values: bool,
     /// The number of entries. The map has further keys for the leases and the register.
     entries: u64,
     /// A lease that is losing its keys, and its size. That is written once at the end, instead of for each key.
@@ -74,7 +81,8 @@ impl RegisterRow<'_> {
     }
 
     pub fn value(&self) -> Bytes {
-        self.table.checked(self.entry.value()).unwrap_or_default()
+        // The log of a program's store keeps no record for an empty value.
+        if self.value_len() == 0 { Bytes::new() } else { self.table.checked(self.entry.value()).unwrap_or_default() }
     }
 }
 
@@ -87,6 +95,9 @@ pub(in crate::kv) struct OwnChunk {
 
 impl MapEntry<'_> {
     pub fn own_chunk(&self) -> Option<OwnChunk> {
+        if !self.short_record().is_empty() {
+            return None;
+        }
         let (chunk, start) = self.entry.own_chunk()?;
         let value_end = start.saturating_add(self.value_len());
         Some(OwnChunk {
@@ -111,16 +122,27 @@ impl MapEntry<'_> {
 
     pub fn value_len(&self) -> usize {
         let writer_len = self.entry.metadata().last_chunk().map_or(0, |bytes| u16::from_le_bytes(*bytes));
-        self.entry.value_len().saturating_sub(writer_len.into())
+        self.entry.value_len().saturating_add(self.short_record().len()).saturating_sub(writer_len.into())
+    }
+
+    /// The value and the stamp if they are in the metadata, and otherwise nothing.
+    fn short_record(&self) -> &[u8] {
+        let Some([_account, record @ .., _, _]) = self.entry.metadata().get(METADATA_BYTES..) else { return &[] };
+        record
     }
 
     pub fn prefetch(&self) {
-        self.entry.prefetch();
+        if self.entry.value_len() > 0 {
+            self.entry.prefetch();
+        }
     }
 
     /// Reads the value and the encoded stamp.
     pub fn read(&self) -> (Bytes, Bytes) {
-        let mut record = self.table.checked(self.entry.value()).unwrap_or_default();
+        let mut record = match self.entry.value_len() {
+            0 => Bytes::copy_from_slice(self.short_record()),
+            _ => self.table.checked(self.entry.value()).unwrap_or_default(),
+        };
         (record.split_to(self.value_len().min(record.len())), record)
     }
 
@@ -131,17 +153,16 @@ impl MapEntry<'_> {
 
 impl MapTable {
     pub fn new(storage: &Storage) -> Self {
-        Self { map: ChunkMap::new(storage.sizes, storage.chunks.clone()), entries: 0, ending: None, failure: OnceLock::new() }
+        Self::of(ChunkMap::new(storage.sizes, storage.chunks.clone()), storage, 0)
     }
 
     /// Opens the chunks of a frozen table that has this many entries.
     pub fn open(storage: &Storage, chunks: &[Chunk], entries: u64) -> Result<Self, Error> {
-        Ok(Self {
-            map: ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?,
-            entries,
-            ending: None,
-            failure: OnceLock::new(),
-        })
+        Ok(Self::of(ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?, storage, entries))
+    }
+
+    const fn of(map: ChunkMap, storage: &Storage, entries: u64) -> Self {
+        Self { map, keeps_short_values: storage.keeps_short_values, entries, ending: None, failure: OnceLock::new() }
     }
 
     /// The place where new chunks are kept.
@@ -293,8 +314,10 @@ impl MapTable {
     fn put(&mut self, entry: &StoredEntry, stamp: &EncodedStamp) -> Result<(), Error> {
         let record = [entry.value(), &stamp.bytes].concat();
         let [low, high, ..] = stamp.bytes.len().to_le_bytes();
-        let metadata = [entry.encoded_metadata(), &[stamp.account, low, high]].concat();
-        self.map.put(&entry_key(entry.key()), &metadata, &record)
+        let is_short = self.keeps_short_values && record.len() <= MAX_SHORT_RECORD_BYTES;
+        let (in_index, in_log) = record.split_at(if is_short { record.len() } else { 0 });
+        let metadata = [entry.encoded_metadata(), &[stamp.account], in_index, &[low, high]].concat();
+        self.map.put(&entry_key(entry.key()), &metadata, in_log)
     }
 
     /// Moves a key from one lease to another; 0 stands for none.

@@ -185,11 +185,6 @@ impl Checker {
         }
     }
 
-    /// Allows such a replica to sign its checkpoints again, because the operator has withdrawn them (R9).
-    pub fn checkpoints_withdrawn(&mut self, id: u32) {
-        self.votes.retain(|(signer, kind, ..), _| (*signer, *kind) != (id, VoteKind::Checkpoint));
-    }
-
     /// Reports that a replica that halted on divergence passed a batch to its executor.
     pub fn executes_halted(&mut self, id: u32, sequence: SequenceNumber) {
         self.fail(Invariant::TheHaltedAreMute, || {

@@ -73,6 +73,7 @@ pub struct Executed {
     pub request: Digest,
     /// The sequence number of its batch, and its index in the batch.
     pub position: (SequenceNumber, usize),
+    /// None while it is queued for a program.
     pub results: Vec<Blob>,
 }
 
@@ -85,7 +86,7 @@ impl ReferenceModel {
             outcomes: vec![(0, store.model.revision())],
             rights: vec![store.model.access.clone()],
             store,
-            ledger: configuration.genesis().service.program.then(|| LedgerModel::new(verdict.clone())),
+            ledger: configuration.genesis().service.program.then(|| LedgerModel::new(&configuration, verdict.clone())),
             valid_changes: BTreeMap::new(),
             calls: BTreeMap::new(),
             authorised: [((Epoch(0), SequenceNumber::GENESIS), clients.authorised())].into(),
@@ -145,10 +146,12 @@ impl ReferenceModel {
         let time = batch.map_or(before, |batch| batch.time().max(before + 1));
         if let Some(batch) = batch {
             self.store.begin_batch(sequence, batch.time(), time, clock);
+            self.ledger.iter_mut().for_each(|ledger| ledger.begin_batch(sequence, batch.time(), time));
             (0..).zip(batch.requests()).for_each(|(index, request)| self.execute_request((sequence, index), time, request));
+            self.finish_calls(sequence, time, batch.requests().len());
         }
         if let Some(ledger) = &mut self.ledger {
-            ledger.end_batch();
+            ledger.record_state();
         }
         self.outcomes.push((time, self.store.model.revision()));
         self.rights.push(self.store.model.access.clone());
@@ -161,6 +164,9 @@ impl ReferenceModel {
 
     fn execute_request(&mut self, position: (SequenceNumber, usize), time: u64, request: &Signed<Request>) {
         let (id, digest) = ((request.client, request.timestamp), request.digest(&self.domain));
+        if self.is_queued(id) {
+            return;
+        }
         let is_report = self.reports.admits(request.client, &self.configuration);
         let mut refuse = |refusal| _ = self.refused.insert((id, position.0, refusal));
         if !is_report && !self.clients.is_authorised(request.client) {
@@ -188,17 +194,48 @@ impl ReferenceModel {
         let results = if is_permitted { self.run(position.0, time, request) } else { Vec::new() };
         // A revoked client's results are dropped.
         self.cached.retain(|_, ((client, _), _)| self.clients.is_authorised(*client));
-        if is_permitted {
-            self.cached.insert(position, (id, results.iter().map(|result| result.len() + RESULT_OVERHEAD).sum()));
+        if is_permitted && !self.is_queued(id) {
+            self.cache(position, id, &results);
         }
         self.executed.insert(id, Executed { request: digest, position, results });
         self.evict(position.0);
         if is_report {
-            self.reports.execute(request, &self.configuration, time, &mut self.store);
+            self.execute_report(request, time);
         }
     }
 
-    fn run(&mut self, sequence: SequenceNumber, time: u64, request: &Request) -> Vec<Blob> {
+    fn execute_report(&mut self, report: &Request, time: u64) {
+        let (reading, certified) = self.reports.execute(report, &self.configuration);
+        if let Some(ledger) = &mut self.ledger {
+            return ledger.execute_report(report, reading, certified, time);
+        }
+        reading.into_iter().for_each(|reading| self.store.observe_report(reading));
+        certified.into_iter().for_each(|certified| self.store.advance_clock(certified, time));
+    }
+
+    fn is_queued(&self, id: RequestId) -> bool {
+        self.ledger.as_ref().is_some_and(|ledger| ledger.is_queued(id))
+    }
+
+    /// Records the results that queued requests have got in this batch, as if they came after its own `requests`.
+    fn finish_calls(&mut self, sequence: SequenceNumber, time: u64, requests: usize) {
+        let finished = self.ledger.as_mut().map(|ledger| ledger.end_batch(sequence, time)).unwrap_or_default();
+        for (index, (id, results)) in (requests..).zip(finished) {
+            if self.windows[&id.0].contains(&id.1) {
+                self.cache((sequence, index), id, &results);
+                self.evict(sequence);
+            }
+            let executed = self.executed.get_mut(&id).expect("a queued request was ordered");
+            executed.position = (sequence, index);
+            executed.results = results;
+        }
+    }
+
+    fn cache(&mut self, position: (SequenceNumber, usize), id: RequestId, results: &[Blob]) {
+        self.cached.insert(position, (id, results.iter().map(|result| result.len() + RESULT_OVERHEAD).sum()));
+    }
+
+    fn run(&mut self, sequence: SequenceNumber, time: u64, request: &Signed<Request>) -> Vec<Blob> {
         for call in self.calls.get(&(request.client, request.timestamp)).into_iter().flatten() {
             self.verdict.expect(self.executed_calls.insert(*call), Invariant::ExecutedOnceInOrder, || {
                 format!("client {} signed call {call} twice, and it runs again at {sequence}", request.client)
@@ -216,7 +253,7 @@ impl ReferenceModel {
             return vec![result];
         }
         if let Some(ledger) = &mut self.ledger {
-            return request.operations.each().map(|operation| ledger.execute(&context, operation).into()).collect();
+            return ledger.execute(&context, request, request.digest(&self.domain));
         }
         let needs_several = self.store.model.access.revision > 0 && self.configuration.threshold() > 1;
         let results = request.operations.each().map(|operation| match operation {

@@ -12,7 +12,6 @@ pub(crate) struct Checkpoints {
     pub(super) votes: BTreeMap<SequenceNumber, BTreeMap<ReplicaId, Verified<Signed<Checkpoint>>>>,
     pub(super) computed: BTreeMap<SequenceNumber, Digest>,
     pub(in crate::agreement::rules) own: BTreeMap<SequenceNumber, Verified<Signed<Checkpoint>>>,
-    withdrawn: Option<SequenceNumber>,
 }
 
 impl Checkpoints {
@@ -36,20 +35,9 @@ impl Checkpoints {
         &self.own
     }
 
-    /// The sequence number up to which the operator has withdrawn checkpoints of this replica.
-    pub const fn withdrawn(&self) -> Option<SequenceNumber> {
-        self.withdrawn
-    }
-
-    /// Whether this replica may have signed a checkpoint at `sequence` that no longer binds it.
-    pub fn is_withdrawn(&self, sequence: SequenceNumber) -> bool {
-        self.withdrawn.is_some_and(|last| sequence <= last)
-    }
-
-    /// Forgets this replica's checkpoints up to `last`. Only replay may do so, because none of them counts as a vote yet.
+    /// Forgets the checkpoints up to `last`, which a journal of 0.1.5 has withdrawn. None of them counts as a vote yet.
     pub(in crate::agreement::rules) fn withdraw(&mut self, last: SequenceNumber) {
         self.own.retain(|sequence, _| *sequence > last);
-        self.withdrawn = self.withdrawn.max(Some(last));
     }
 
     pub fn votes(&self) -> impl Iterator<Item = &Verified<Signed<Checkpoint>>> {

@@ -30,7 +30,7 @@ impl Recovery {
         let (view, low) = (self.promises.view(), self.promises.stable);
         let is_known = || self.promises.votes.contains(vote);
         match vote.kind {
-            VoteKind::Checkpoint => vote.sequence > low.max(self.promises.withdrawn) && !is_known(),
+            VoteKind::Checkpoint => vote.sequence > low && !is_known(),
             VoteKind::ViewChange => vote.view > view,
             _ if vote.view != view => vote.view > view,
             VoteKind::PrePrepare | VoteKind::NewView => !self.promises.has_opened(view),

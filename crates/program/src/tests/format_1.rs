@@ -1,34 +1,26 @@
-//! Tests of the adapter's messages, limits and state (R40).
+//! Tests of the messages, limits and state of a cluster that has not migrated (R40).
 
-use super::fixture::{client, run, run_group, service, shown};
+use super::fixture::{chunks, client, configure, key, run, run_group, service, shown};
 use crate::ProgramService;
-use crate::lines::{CallResult, Done, FromProgram};
-use crate::queue::{Queued, to_calls};
+use crate::lines::{Call, CallResult, Done, FromProgram};
 use pbft_chunkmap::Error;
-use pbft_crypto::SecretKey;
+use pbft_message::Blobs;
 use pbft_message::call::read_only;
-use pbft_message::{Blobs, ClientId};
-use pbft_protocol::service::{OnDisk, Quota, Reads, Service};
+use pbft_protocol::service::{Capabilities, OnDisk, Quota, Service};
 
 fn keys(service: &ProgramService) -> Vec<String> {
     service.entries().unwrap().into_iter().map(|(key, _)| key).collect()
 }
 
-fn chunks(service: &ProgramService) -> Vec<Vec<u8>> {
-    let snapshot = service.snapshot();
-    (0..snapshot.chunk_count()).map(|index| snapshot.chunk(index)).collect()
-}
-
 #[test]
 fn r40_a_group_is_one_message() {
     let (mut service, lines) = service();
-    service.set_version(2);
+    configure(&mut service, 3, 2);
     let results = run_group(&mut service, &[Blobs::new(&["set b 1", "what"]), Blobs::new(&["set a 2"])]);
     assert_eq!(results, [vec!["ok", "!unknown"], vec!["ok"]]);
     let calls = r#"{"client":"C","operation":"set b 1"},{"client":"C","operation":"what"},{"client":"C","operation":"set a 2"}"#;
     assert_eq!(Vec::from_iter(lines.try_iter()), [format!(r#"{{"execute":{{"version":2,"time":5,"calls":[{calls}]}}}}"#)]);
     assert_eq!(service.entries().unwrap(), [("a".into(), "2".into()), ("b".into(), "1".into())]);
-    assert_eq!(service.max_version(), 2);
 }
 
 #[test]
@@ -102,9 +94,8 @@ fn r40_only_the_total_of_an_outcome_counts_towards_the_quota() {
 
 #[test]
 fn r40_each_call_names_its_own_client() {
-    let other = ClientId(SecretKey::from_seed(&[2; 32]).public());
-    let clients = [client(), client(), other, client()];
-    let calls = to_calls(&clients.map(|sender| Queued::new(0, sender, b"")));
+    let clients = [client(), client(), key(2), client()];
+    let calls = Call::list(clients.map(|sender| (sender, "")));
     assert_eq!(Vec::from_iter(calls.into_iter().map(|call| call.client)), clients.map(|sender| sender.0.to_string()));
 }
 
@@ -121,9 +112,9 @@ fn r40_the_program_gets_only_text_and_a_read_never_writes() {
 fn r40_an_unordered_read_answers_the_first_operations_in_one_message() {
     let (service, lines) = service();
     let operations = Blobs::new(&["fill 1", "fill 2", "set a 1", "fill 3"].map(|text| read_only(text.as_bytes())));
-    assert_eq!(shown(&service.read(client(), &operations, 100).results), ["x", "xx"]);
-    assert_eq!(shown(&service.read(client(), &operations, 2).results), ["x"]);
-    assert_eq!(shown(&service.read(client(), &Blobs::new(&["fill 1"]), 100).results), [""; 0]);
+    assert_eq!(shown(&service.as_reads().unwrap().read(client(), &operations, 100).results), ["x", "xx"]);
+    assert_eq!(shown(&service.as_reads().unwrap().read(client(), &operations, 2).results), ["x"]);
+    assert_eq!(shown(&service.as_reads().unwrap().read(client(), &Blobs::new(&["fill 1"]), 100).results), [""; 0]);
     assert_eq!(lines.try_iter().count(), 2);
 }
 
@@ -157,8 +148,8 @@ fn r40_the_first_chunk_has_the_format_and_the_used_bytes() {
     run(&mut service, &["set a 1"]);
     let mut saved = chunks(&service);
     assert_eq!(saved[0], [1, 0, 0, 0, 66, 0, 0, 0, 0, 0, 0, 0]);
-    saved[0][0] = 2;
-    assert_eq!(service.restore(saved).unwrap_err().reason, "it is not the state of a program in format 1");
+    saved[0][0] = 3;
+    assert_eq!(service.restore(saved).unwrap_err().reason, "it is not the state of a program");
 }
 
 #[test]
@@ -183,7 +174,7 @@ fn r40_a_breach_of_the_protocol_is_a_failure_without_effect() {
 fn r40_a_read_that_writes_is_a_failure() {
     let (service, _lines) = service();
     let operations = Blobs::new(&[read_only(br#"{"done":{"results":[{"ok":""}],"writes":{"a":"1"}}}"#)]);
-    assert_eq!(service.read(client(), &operations, 100).results.len(), 0);
+    assert_eq!(service.as_reads().unwrap().read(client(), &operations, 100).results.len(), 0);
     let expected = "during a read, the program broke the protocol: a read must not write";
     assert_eq!(service.storage_failure(), Some(Error::Service(expected.to_owned())));
 }
@@ -201,4 +192,13 @@ fn r40_a_line_has_no_character_that_another_language_takes_for_its_end() {
     run(&mut service, &["é\u{85}\u{2028}\u{2029}"]);
     let call = r#"{"client":"C","operation":"é\u0085\u2028\u2029"}"#;
     assert_eq!(lines.recv().unwrap(), format!(r#"{{"execute":{{"version":1,"time":5,"calls":[{call}]}}}}"#));
+}
+
+#[test]
+fn r40_a_program_without_the_version_in_effect_is_a_failure() {
+    let (mut service, _lines) = service();
+    configure(&mut service, 3, 3);
+    run(&mut service, &["set a 1"]);
+    let expected = "at sequence number 7, the program has version 2, but the cluster runs version 3: upgrade it";
+    assert_eq!(service.storage_failure(), Some(Error::Service(expected.to_owned())));
 }

@@ -1,6 +1,6 @@
 //! Turns requests into calls, divides those into messages, and collects each request's results within its limit.
 
-use crate::lines::{Call, CallResult, MAX_CALLS, MAX_TEXT_BYTES};
+use crate::lines::{Call, MAX_CALLS, MAX_TEXT_BYTES};
 use pbft_message::ClientId;
 use pbft_message::call::{MIN_RESULT_BYTES, RESULT_TOO_LARGE, as_read_only, refusal};
 use pbft_protocol::service::GroupedRequest;
@@ -33,16 +33,9 @@ impl<'a> Queued<'a> {
     }
 }
 
-/// The calls as the program gets them. Neighbours from one client share the work of formatting its key.
+/// The calls as the program gets them.
 pub(crate) fn to_calls(queue: &[Queued<'_>]) -> Vec<Call> {
-    let mut calls = Vec::with_capacity(queue.len());
-    for neighbours in queue.chunk_by(|left, right| left.client == right.client) {
-        let client = neighbours.first().map(|first| first.client.0.to_string()).unwrap_or_default();
-        for queued in neighbours {
-            calls.push(Call { client: client.clone(), operation: queued.operation.to_owned() });
-        }
-    }
-    calls
+    Call::list(queue.iter().map(|queued| (queued.client, queued.operation)))
 }
 
 /// Splits off the first calls that can share a message: those of one kind, within the limits.
@@ -55,14 +48,6 @@ pub(crate) fn split_message<'q, 'a>(queue: &'q [Queued<'a>]) -> (&'q [Queued<'a>
     };
     let count = queue.iter().take(MAX_CALLS).take_while(fits).count();
     queue.split_at(count.max(1).min(queue.len()))
-}
-
-/// A result as the client gets it.
-pub(crate) fn encode(result: &CallResult) -> Vec<u8> {
-    match result {
-        CallResult::Ok(text) => text.as_bytes().to_vec(),
-        CallResult::Refused(reason) => refusal(reason),
-    }
 }
 
 /// The results of a group of requests.

@@ -1,4 +1,4 @@
-//! A program's replicated state: an ordered map of text, and its size.
+//! A program's state in format 1: an ordered map of text, and its size.
 //!
 //! | chunk | contents |
 //! |---|---|
@@ -8,21 +8,17 @@
 //! A short value is its entry's metadata, which the map's index holds, so reading it takes only the lookup. A longer one is the entry's
 //! value. The other part is empty.
 
-use crate::lines::{MAX_TEXT_BYTES, Range, ToProgram};
+use crate::entries::Entries;
+use crate::limits::ENTRY_OVERHEAD_BYTES;
+use crate::lines::Writes;
 use pbft_chunkmap::{Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, MemoryChunks, Sizes};
 use pbft_protocol::service::{RestoreError, Snapshot, read_chunk};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The number of the layout of the chunks. It also covers the moments of the map's upkeep, and the bytes that an entry counts for.
 const FORMAT: u32 = 1;
-/// The bytes that an entry counts for in addition to its key and value.
-const ENTRY_OVERHEAD_BYTES: u64 = 64;
 /// The longest value in the index. Compaction rewrites the index many times, which for a longer value costs more than a read.
 const MAX_SHORT_VALUE_BYTES: usize = 64;
-
-/// New values by key. `None` removes the key.
-pub(crate) type Writes = BTreeMap<String, Option<String>>;
 
 pub(crate) struct State {
     map: ChunkMap,
@@ -44,7 +40,7 @@ impl State {
     }
 
     pub fn restore(&mut self, chunks: &[Chunk]) -> Result<(), RestoreError> {
-        let foreign = || RestoreError { chunk: 0, reason: format!("it is not the state of a program in format {FORMAT}") };
+        let foreign = || RestoreError { chunk: 0, reason: "it is not the state of a program".to_owned() };
         let (header, map) = chunks.split_first().ok_or_else(foreign)?;
         let header = read_chunk(0, header.clone())?;
         let used_bytes = header.strip_prefix(&FORMAT.to_le_bytes()).and_then(|rest| rest.try_into().ok()).ok_or_else(foreign)?;
@@ -57,46 +53,6 @@ impl State {
     /// The bytes that count towards the quota.
     pub const fn used_bytes(&self) -> u64 {
         self.used_bytes
-    }
-
-    pub fn value(&self, key: &str) -> Result<Option<String>, Error> {
-        self.map.get(key.as_bytes())?.as_ref().map(value_of).transpose()
-    }
-
-    /// The answer to a `get`.
-    pub fn values(&self, keys: &[String]) -> Result<ToProgram, Error> {
-        let mut values = Vec::with_capacity(keys.len());
-        let mut bytes = 0_usize;
-        for key in keys {
-            let entry = self.map.get(key.as_bytes())?;
-            bytes = bytes.saturating_add(entry.as_ref().map_or(0, value_len));
-            if bytes > MAX_TEXT_BYTES && !values.is_empty() {
-                break;
-            }
-            values.push(entry.as_ref().map(value_of).transpose()?);
-        }
-        Ok(ToProgram::Values(values))
-    }
-
-    /// The answer to a `range`.
-    pub fn range(&self, range: Range, max_entries: usize) -> Result<ToProgram, Error> {
-        let limit = usize::try_from(range.limit).unwrap_or(usize::MAX).min(max_entries);
-        let mut entries = Vec::new();
-        let mut bytes = 0_usize;
-        for scanned in self.map.scan(range.from.as_bytes(), range.to.map(String::into_bytes))? {
-            let Some(entry) = scanned?.entry else { continue };
-            bytes = bytes.saturating_add(entry.key().len()).saturating_add(value_len(&entry));
-            if (entries.len() >= limit || bytes > MAX_TEXT_BYTES) && !entries.is_empty() {
-                return Ok(ToProgram::Entries { entries, more: true });
-            }
-            entries.push(key_and_value(&entry)?);
-        }
-        Ok(ToProgram::Entries { entries, more: false })
-    }
-
-    pub fn entries(&self) -> Result<Vec<(String, String)>, Error> {
-        let live = self.map.scan(&[], None)?.filter_map(|scanned| scanned.map(|scanned| scanned.entry).transpose());
-        live.map(|entry| key_and_value(&entry?)).collect()
     }
 
     /// Whether the state would have more than `limit` used bytes after these writes.
@@ -147,16 +103,28 @@ impl State {
     }
 }
 
+impl Entries for State {
+    fn value(&self, key: &str) -> Result<Option<String>, Error> {
+        self.map.get(key.as_bytes())?.as_ref().map(value_of).transpose()
+    }
+
+    fn walk(&self, from: &str, to: Option<&str>, take: &mut dyn FnMut(String, String) -> bool) -> Result<(), Error> {
+        for scanned in self.map.scan(from.as_bytes(), to.map(|to| to.as_bytes().to_vec()))? {
+            let Some(entry) = scanned?.entry else { continue };
+            if !take(text(entry.key())?, value_of(&entry)?) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
 fn entry_bytes(key: &str, value_bytes: usize) -> u64 {
     ENTRY_OVERHEAD_BYTES.saturating_add(key.len() as u64).saturating_add(value_bytes as u64)
 }
 
 fn written_bytes(key: &str, value: Option<&str>) -> u64 {
     value.map_or(0, |value| entry_bytes(key, value.len()))
-}
-
-fn key_and_value(entry: &Entry<'_>) -> Result<(String, String), Error> {
-    Ok((text(entry.key())?, value_of(entry)?))
 }
 
 fn value_of(entry: &Entry<'_>) -> Result<String, Error> {
