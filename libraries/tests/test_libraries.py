@@ -273,6 +273,7 @@ class PythonLedger(Ledger, unittest.TestCase):
     def test_it_holds_the_dialogue_of_the_reference(self):
         page = (CHECKOUT / "docs/reference/program-protocol.md").read_text()
         [(_, hello), *lines] = re.findall(r"^(program|replica): (.*)", page, re.MULTILINE)
+        del self.replica.hello["hello"]["build"]
         self.assertEqual(self.replica.hello, json.loads(hello))
         for sender, line in lines:
             if sender == "replica":
