@@ -57,7 +57,7 @@ pub enum Unready {
     PossiblyBehind,
     #[error("{0}")]
     SlowSigner(SlowSigner),
-    #[error("it votes, but runs no calls: {0}")]
+    #[error("it votes, but runs no calls, because {0}")]
     Program(ProgramObstacle),
 }
 

@@ -11,8 +11,8 @@ use crate::rounds::{Executor, Kind, Round};
 use crate::worker::{Job, Launcher};
 use instance::Instance;
 use own_run::OwnRun;
-use pbft_message::round::Report;
-use pbft_message::{ProgramObstacle, ReplicaId};
+use pbft_message::round::{Report, ReportBody};
+use pbft_message::{Claim, ProgramObstacle, ReplicaId};
 use pbft_protocol::Now;
 use pbft_protocol::service::{RunnerOutput, RunnerSetup};
 pub(crate) use reader::Reader;
@@ -40,6 +40,8 @@ pub(crate) struct Runner {
     /// The rounds of incidents whose record is not written yet.
     unrecorded: VecDeque<u64>,
     next_record_at: Duration,
+    /// The report of an outcome that differs from the confirmed one. It changes nothing, but makes the others record the round too.
+    dissent: Option<Report>,
     /// In a cell, because a read only borrows the service.
     pub reader: RefCell<Reader>,
 }
@@ -57,6 +59,7 @@ impl Runner {
             reporter: None,
             unrecorded: VecDeque::new(),
             next_record_at: Duration::ZERO,
+            dissent: None,
         }
     }
 
@@ -84,14 +87,15 @@ impl Runner {
         let has_read = self.reader.get_mut().poll(now.monotonic, executor);
         let Some(replica) = executor.configuration.replica_with(self.setup.replica) else {
             self.reporter = None;
+            self.dissent = None;
             return RunnerOutput { report: None, has_read };
         };
         self.announce_incidents(executor, replica, now.monotonic);
-        RunnerOutput { report: self.work_on_round(executor, now, replica, primary), has_read }
+        RunnerOutput { report: self.work_on_round(executor, now, replica, primary).or_else(|| self.dissent.take()), has_read }
     }
 
     pub fn poll_timeout(&self) -> Option<Duration> {
-        let report = self.reporter.as_ref().and_then(|reporter| reporter.due);
+        let report = self.dissent.as_ref().map(|_| Duration::ZERO).or_else(|| self.reporter.as_ref()?.due);
         [report, self.instance.poll_timeout(), self.reader.borrow().poll_timeout()].into_iter().flatten().min()
     }
 
@@ -160,6 +164,10 @@ impl Runner {
                     return false;
                 }
                 self.next_record_at = self.next_record_at.max(now).saturating_add(RECORD_INTERVAL);
+                if !incident.claims.contains(&(replica, Claim::Confirmed)) {
+                    self.dissent =
+                        Some(Report { round: *round, body: ReportBody::Ran { outcome: run.outcome, micros: 0, part: None } });
+                }
             }
             self.launcher.keep_record(incident, &run.describe(incident));
             false

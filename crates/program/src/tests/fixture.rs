@@ -19,7 +19,7 @@ pub const HELLO: &str = r#"{"hello":{"protocol":1,"service":"test","version":2}}
 
 /// Runs `set KEY VALUE`, `remove KEY`, `fill COUNT`, `huge` and `time`.
 ///
-/// As a worker, it also runs `get KEY`, `sleep MILLISECONDS`, `crash` and `who`. Otherwise it sends an operation that starts with `{`
+/// As a worker, it also runs `get KEY`, `sleep MILLISECONDS`, `crash`, `who` and `last`. Otherwise it sends an operation that starts with `{`
 /// as a line of its own, and gives the answer as the only result.
 #[derive(Clone, Default)]
 pub struct TestProgram {
@@ -60,6 +60,7 @@ impl TestProgram {
                 ["huge"] => done.too_large = true,
                 ["get", _] => result = ok(values.next().flatten().unwrap_or_default()),
                 ["who"] => result = ok(self.replica.to_string()),
+                ["last"] => result = ok((self.replica == 3).to_string()),
                 ["sleep", _] => {}
                 _ if calls.time.is_none() => result = None,
                 ["time"] => result = ok(calls.time.unwrap().to_string()),

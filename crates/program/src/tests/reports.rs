@@ -103,3 +103,14 @@ fn r40_only_the_replicas_that_were_needed_last_time_report() {
     cluster.call(&["set a 2"]);
     assert_eq!(Vec::from_iter(cluster.reports.iter().map(|(replica, _)| replica.0)), [0, 1]);
 }
+
+#[test]
+fn r40_a_replica_that_was_not_needed_still_reports_that_it_differs_so_that_all_keep_a_record() {
+    let mut cluster = Cluster::new();
+    cluster.call(&["set a 1"]);
+    assert_eq!(cluster.call(&["last"]), ["false"]);
+    cluster.step();
+    cluster.poll();
+    let results = cluster.programs.iter().map(|program| program.records.lock().unwrap()[0].lines().last().unwrap().to_owned());
+    assert_eq!(Vec::from_iter(results), ["  result: false", "  result: false", "  result: false", "  result: true"]);
+}

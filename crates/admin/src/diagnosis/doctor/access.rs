@@ -55,6 +55,10 @@ fn exposed(observed: &Observation, subject: &str, exposure: Exposure, name: &str
 }
 
 fn without_rights(observed: &Observation, accounts: &[AccountStatus]) -> Option<Finding> {
+    // A program's clients need no right for their calls.
+    if observed.genesis.service.program {
+        return None;
+    }
     let has_rights = |account: &AccountStatus| account.may_read || account.may_write;
     let message = if accounts.iter().any(has_rights) {
         let own = accounts.iter().find(|account| account.is_own && observed.uses_data && !has_rights(account))?;

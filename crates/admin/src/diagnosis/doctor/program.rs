@@ -30,7 +30,7 @@ fn not_running(observed: &Observation) -> Vec<Finding> {
     let stopped = Vec::from_iter(observed.reports.values().filter(|report| unready_reason(report) == "program"));
     let mut findings = Vec::new();
     for report in &stopped {
-        let message = format!("replica {}: {}", report.replica, unready_message(report));
+        let message = format!("replica {} is not ready: {}", report.replica, unready_message(report));
         let action = "Run pbftd check with its home, which starts the program and gives the cause. Meanwhile it counts as one of the f faults";
         findings.push(Finding::warning("ProgramNotRunning", Some(report.replica.0), message, action));
     }
@@ -45,7 +45,10 @@ fn not_running(observed: &Observation) -> Vec<Finding> {
 fn not_migrated(observed: &Observation) -> Option<Finding> {
     let inline = observed.programs.values().filter(|program| program.call_millis.is_none()).count();
     let message = "this cluster has not migrated to rounds, so a bug in its program can stop or split all replicas".to_owned();
-    let action = "Once all replicas are upgraded, run pbft change version --protocol-version 4, and then pbft change call-time 5s";
+    let action = match observed.genesis.allows_rounds() {
+        true => "Run pbft change call-time 5s, or give a longer time if calls need it",
+        false => "Once all replicas are upgraded, run pbft change version --protocol-version 4, and then pbft change call-time 5s",
+    };
     (inline >= observed.genesis.weak_quorum()).then(|| Finding::warning("NotMigrated", None, message, action))
 }
 

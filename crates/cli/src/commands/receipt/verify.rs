@@ -126,10 +126,12 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
 
 impl Proven {
     fn new(receipt: &Verified<Receipt>, trust: &Trust) -> Self {
-        let is_store = trust.is_store();
         let is_program = trust.known().head().genesis().service.program;
         let operation = |(operation, result): (&[u8], &[u8])| {
-            let (request, outcome) = if is_program || (!is_store && refusal_text(result).is_some()) {
+            // A program's cluster answers the store's reads too.
+            let is_store =
+                trust.is_store() || (is_program && Invocation::decode(operation).is_some() && refusal_text(result).is_none());
+            let (request, outcome) = if !is_store && (is_program || refusal_text(result).is_some()) {
                 (call_text::operation_text(operation), call_text::result_text(result))
             } else {
                 describe(operation, result, is_store)

@@ -45,7 +45,10 @@ impl Round {
             if error.kind() != ErrorKind::NotFound {
                 return Failure::io(format!("cannot read the record of round {} in {home}: {error}", self.number));
             }
-            let message = format!("{home} has no record of round {}: it went well, is too old, or did not run here", self.number);
+            let message = format!(
+                "{home} has no record of round {}: no replica failed or differed in it, it is too old, or it did not run here",
+                self.number
+            );
             Failure::new(ExitCode::No, "RoundNotRecorded", message)
         })
     }

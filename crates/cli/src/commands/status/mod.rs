@@ -12,6 +12,8 @@ use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{print_stderr, print_table, print_text};
 use pbft_text::escape;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Show the status of every replica.
 ///
@@ -20,7 +22,7 @@ use pbft_text::escape;
 /// `evidence` counts the proofs that it holds against any replica; they are verified, and a replica that lied is named.
 /// `refused` counts its refusals by reason. With a replica's home, the other rows show what that replica last heard.
 /// A note below the table names each replica that is not ready or has raised its timeout, and gives the reason.
-/// If the service is a program, a further note gives the build that each replica runs.
+/// If the service is a program, further notes give a call's time limit and the build that each replica runs.
 ///
 /// The exit code is 5 if fewer than a quorum of replicas are reachable and voting.
 #[derive(clap::Args)]
@@ -69,6 +71,10 @@ fn show(document: &StatusDocument) {
         if let Some(raised) = &status.raised_timeout {
             print_text(&format!("replica {} {raised}", label(status)));
         }
+    }
+    let call_times = BTreeSet::from_iter(document.replicas.iter().filter_map(|status| status.program.as_ref()?.call_time_ms));
+    for millis in call_times {
+        print_text(&format!("a call may take {:?}", Duration::from_millis(millis)));
     }
     for build in &document.builds {
         print_text(&format!("the program has {build}"));

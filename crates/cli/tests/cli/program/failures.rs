@@ -87,6 +87,8 @@ fn r40_an_edited_program_changes_no_accepted_result_and_recover_needs_none() {
     network.restart_all();
     assert_eq!(eventually("a get", || Some(network.line("get count")).filter(|outcome| outcome.code == 0)).text(), "2");
     assert_eq!(call(&network, "add"), "102");
+    network.succeed("get count --receipt receipt");
+    assert_contains(network.line("receipt verify receipt --genesis net/genesis.toml").text(), "request: get ");
     assert_contains(network.line("put count 0").stderr, "only its calls change");
 
     network.kill_all();

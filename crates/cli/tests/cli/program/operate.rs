@@ -158,6 +158,7 @@ fn r40_a_migration_survives_kill_9_and_gives_nobody_new_rights_until_the_operato
     assert_eq!([call(&network, "pay bob 2"), call(&network, "balance bob")], ["paid", "7"]);
     assert_eq!(network.succeed("status")["replicas"][0]["program"]["call_time_ms"], 7000);
 
+    assert!(!network.line("doctor").text().contains("NoRights"));
     network.shell().fail("get bob", 4, "PermissionDenied");
     network.succeed(&format!("account grant default --read =bob {AS_OPERATOR}"));
     assert_eq!(network.line("get bob").text(), "7");
