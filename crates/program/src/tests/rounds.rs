@@ -216,6 +216,11 @@ fn r40_the_results_before_a_first_call_count_towards_the_queue() {
     cluster.services.truncate(2);
     cluster.call(&[format!("set a {}", "x".repeat(60_000))]);
     let operations = [Command::from(Range::new(KeyRange::key("a"))).encode(), HANG.into()];
-    let requests = cluster.send_all(&vec![(client(), &operations[..]); 220]);
-    assert_eq!(cluster.results[&requests[219]][1], "!the program is busy");
+    for _ in 0..220 {
+        // The store limits a client's work in each second.
+        cluster.now += Duration::from_secs(1);
+        cluster.send(client(), &operations);
+    }
+    let refused = cluster.results.values().filter(|results| results.get(1).is_some_and(|result| result == "!the program is busy"));
+    assert_eq!(refused.count(), 12);
 }
