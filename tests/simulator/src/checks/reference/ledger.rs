@@ -3,14 +3,13 @@
 //! A copy of the service, which has no program, follows the log and says when each request ends. The model then runs the request's
 //! calls one at a time on a plain map. So each result is right, no call runs twice, and only a call that misbehaves is refused.
 
-use super::RequestId;
 use crate::checks::invariant::Invariant;
 use crate::checks::verdict::Verdict;
 use crate::program::{Ledger, LedgerProgram, MAX_KEY_BYTES, MAX_RESULT_BYTES, MAX_VALUE_BYTES, QUOTA_BYTES, Writes};
 use pbft_crypto::Digest;
 use pbft_message::call::{BUSY, OUTCOMES_DIFFER, RESULT_TOO_LARGE, as_read_only, refusal, refusal_text};
 use pbft_message::round::Report;
-use pbft_message::{Blob, Blobs, ClientId, Configuration, Request, SequenceNumber};
+use pbft_message::{Blob, Blobs, ClientId, Configuration, Request, SequenceNumber, Timestamp};
 use pbft_program::ProgramService;
 use pbft_program::lines::CallResult;
 use pbft_protocol::service::{Capabilities, Clock, ClockReading, Context, Quota, Rounds, Service};
@@ -18,6 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 type Entries = BTreeMap<String, String>;
+/// A request's client and timestamp.
+pub type RequestId = (ClientId, Timestamp);
 
 pub struct LedgerModel {
     service: ProgramService,

@@ -15,7 +15,7 @@ use super::verdict::Verdict;
 use crate::service::CLOCK_OPERATION;
 use clients::Clients;
 use clock::Reports;
-use ledger::LedgerModel;
+use ledger::{LedgerModel, RequestId};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Amendment, Approval, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch,
@@ -28,9 +28,6 @@ use std::sync::Arc;
 
 /// The bytes that each cached result is charged in addition to its length.
 const RESULT_OVERHEAD: usize = 32;
-
-/// A request's client and timestamp.
-pub type RequestId = (ClientId, Timestamp);
 
 pub struct ReferenceModel {
     /// The domain of requests.
