@@ -86,6 +86,7 @@ type done struct {
 func runCalls(state *State, service Service, request *request, read bool) done {
 	stored, writes := state.stored, &state.writes
 	writes.reset()
+	state.ranges = ranges{}
 	if request.Forget {
 		stored.cache.forget()
 	}
@@ -128,6 +129,9 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 			for _, write := range results[i].writes {
 				ownBytes += len(write.key) + len(write.value.text)
 			}
+		}
+		if results[i].ok {
+			state.ranges.follow(writes)
 		}
 		writes.endCall(results[i].ok)
 		resultBytes += len(results[i].text)

@@ -1,9 +1,6 @@
 package pbft
 
-import (
-	"sort"
-	"unicode/utf8"
-)
+import "unicode/utf8"
 
 // State is the service's state: a map from text to text, in the order of the keys' bytes.
 //
@@ -12,6 +9,7 @@ import (
 type State struct {
 	stored *stored
 	writes writes
+	ranges ranges
 }
 
 func newState(replica replica) *State {
@@ -25,6 +23,12 @@ func (s *State) Get(key string) (string, bool) {
 		value = s.stored.get(key)
 	}
 	return value.text, value.exists
+}
+
+// Prefetch fetches many keys at once, so that reading them costs no round trip for each. It changes no result.
+func (s *State) Prefetch(keys ...string) {
+	s.stored.want(keys)
+	s.stored.fetchWanted()
 }
 
 // Set gives a key a value.
@@ -48,35 +52,9 @@ func (s *State) Range(from, to string, visit func(key, value string) bool) {
 	if to != "" && to <= from {
 		return
 	}
-	writes := map[string]optional{}
-	for _, write := range s.writes.list {
-		if from <= write.key && (to == "" || write.key < to) {
-			writes[write.key] = write.value
-		}
-	}
-	written := make([]string, 0, len(writes))
-	for key := range writes {
-		written = append(written, key)
-	}
-	sort.Strings(written)
-
-	visitNextWrite := func() bool {
-		key := written[0]
-		written = written[1:]
-		return !writes[key].exists || visit(key, writes[key].text)
-	}
-	going := s.stored.scan(from, to, func(key, value string) bool {
-		for len(written) > 0 && written[0] < key {
-			if !visitNextWrite() {
-				return false
-			}
-		}
-		_, replaced := writes[key]
-		return replaced || visit(key, value)
-	})
-	for going && len(written) > 0 {
-		going = visitNextWrite()
-	}
+	isInside := func(entry write) bool { return from <= entry.key && (to == "" || entry.key < to) }
+	beforeCall := func(visit visitor) bool { return s.ranges.scan(s.stored, &s.writes, bounds{from, to}, visit) }
+	overlay(sorted(s.writes.appendOfCall(nil), isInside), beforeCall, visit)
 }
 
 // checkText is needed because a line must be valid UTF-8.

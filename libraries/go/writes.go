@@ -84,6 +84,20 @@ func (w *writes) appendOfCall(own []write) []write {
 	return append(own, w.list[w.kept:]...)
 }
 
+// beforeCall returns the last value that the earlier calls have given to each key.
+func (w *writes) beforeCall() []write {
+	earlier := append([]write(nil), w.list[:w.kept]...)
+	for _, old := range w.undo {
+		earlier[old.position].value = old.value
+	}
+	return earlier
+}
+
+func (w *writes) isOfEarlierCall(key string) bool {
+	position, written := w.positions[key]
+	return written && position < w.kept
+}
+
 // endCall keeps or undoes the current call's writes.
 func (w *writes) endCall(keep bool) {
 	for i, old := range w.undo {

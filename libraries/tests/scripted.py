@@ -47,6 +47,12 @@ def run(state, call, words):
             state.pop(key, None)
         case ["range", start, stop]:
             return " ".join(f"{key}={value}" for key, value in state.range(start, stop or None))
+        case ["take"]:
+            key, _ = next(state.range("q/", "q0"))
+            del state[key]
+            return key
+        case ["fetch", *keys]:
+            state.prefetch(keys)
         case ["grow"]:
             for key, value in state.range():
                 state[key + "+"] = value

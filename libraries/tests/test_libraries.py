@@ -107,6 +107,20 @@ class Library(WithReplica):
                 done = getattr(self.replica, kind)(operation, forget=forget)
                 self.assertEqual((done["results"], self.replica.logged().removeprefix(before)), ([result], logged))
 
+    def test_each_call_that_takes_from_a_queue_costs_one_short_page(self):
+        jobs = [f"q/{number:03}" for number in range(300)]
+        self.replica.state = dict.fromkeys(jobs, "")
+        done = self.replica.execute("take;refuse", *["take"] * 200, "set q/000 again;take", "set q/1 new", "take", "take")
+        self.assertEqual(done["results"], [{"refused": "no"}, *ok(*jobs[:200], ",q/000", "", "q/1", "q/200")])
+        pages = [question["range"]["limit"] for question in self.replica.questions if "range" in question]
+        self.assertEqual(pages, [16] * 204)
+
+    def test_many_keys_are_fetched_at_once(self):
+        keys = [f"k{number}" for number in range(1030)]
+        self.replica.state = {"k7": "7"}
+        done = self.replica.execute(f"fetch {' '.join(keys)} k7 ;get k7;get k1029")
+        self.assertEqual((done["results"], self.replica.questions), (ok(",7,absent"), [{"get": keys[:1024]}, {"get": keys[1024:]}]))
+
     def test_ranges_agree_with_a_model(self):
         generator = random.Random(1)
         # In UTF-16, the last two would be in the opposite order.

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._prefetch import Prefetcher
+from ._ranges import Ranges
 from ._state import Entries, Message, Refused, State, Stored, plain_text
 
 MAX_DONE_BYTES = 8 << 20
@@ -54,7 +55,8 @@ def run_calls(stored: Stored, execute: Execute, request: Message, *, read: bool)
     time = request.get("time")
     writes: Entries = {}
     own: Entries = {}
-    state = State(stored, writes, own)
+    ranges = Ranges(stored.scan, writes)
+    state = State(stored, ranges, own)
     calls = request["calls"]
 
     def dry_run(fields: Message) -> None:
@@ -81,6 +83,8 @@ def run_calls(stored: Stored, execute: Execute, request: Message, *, read: bool)
             size += utf8_size(text)
             if kind != "ok":
                 own.clear()
+            if ranges.live is not None:
+                ranges.follow(own)
             if separate_writes is None:
                 for key, value in own.items():
                     size += utf8_size(value) + (-utf8_size(writes[key]) if key in writes else utf8_size(key))

@@ -9,14 +9,12 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from ._state import Interrupted, Message, Refused, Stored, plain_text
+from ._state import MAX_PREFETCHED_KEY, Interrupted, Message, Refused, Stored, plain_text
 
 # Limits the dry runs for one message, relative to the number of its calls.
 DRY_RUNS_PER_CALL = 4
 # This many dry runs cost about as much as the round trip that one more key would save.
 MAX_FRUITLESS_RUNS = 16
-# Keeps a `get` with a key for each call within the limit of a line.
-MAX_PREFETCHED_KEY = 2048
 
 
 class Prefetcher:

@@ -4,8 +4,13 @@ import sys
 from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapping, ValuesView
 from typing import Any, TypeVar, overload
 
+from ._ranges import Ranges
+
 # No cluster allows a longer key.
 MAX_KEY_BYTES = 1 << 20
+MAX_KEYS_PER_GET = 1024
+# Keeps a full `get` within the limit of a line.
+MAX_PREFETCHED_KEY = 2048
 FIRST_PAGE = 16
 LARGEST_PAGE = 1024
 CACHE_BYTES = 64 << 20
@@ -127,12 +132,13 @@ class State(MutableMapping[str, str]):
     It is valid only during the call that receives it. `len` and iteration read the whole state, so prefer `range`.
     """
 
-    __slots__ = ("_cache", "_earlier", "_own", "_stored")
+    __slots__ = ("_cache", "_earlier", "_own", "_ranges", "_stored")
 
-    def __init__(self, stored: Stored, earlier: Entries, own: Entries) -> None:
+    def __init__(self, stored: Stored, ranges: Ranges, own: Entries) -> None:
         self._stored = stored
         self._cache = stored.cache
-        self._earlier = earlier
+        self._ranges = ranges
+        self._earlier = ranges.earlier
         self._own = own
 
     @overload
@@ -153,6 +159,17 @@ class State(MutableMapping[str, str]):
         else:
             value = self._stored.fetch(key)
         return default if value is None else value
+
+    def prefetch(self, keys: Iterable[str]) -> None:
+        """Fetches many keys at once, so that reading them costs no round trip for each. It changes no result."""
+        # The outcome must not depend on whether the keys are cached.
+        require_frames(EXCHANGE_FRAMES)
+        wanted = dict.fromkeys(map(plain_text, keys))
+        missing = [key for key in wanted if key not in self._cache and 0 < len(key) <= MAX_PREFETCHED_KEY]
+        if missing and self._stored.interrupts:
+            self._stored.fetch(missing[0])
+        for first in range(0, len(missing), MAX_KEYS_PER_GET):
+            self._stored.fetch_many(missing[first : first + MAX_KEYS_PER_GET])
 
     def __getitem__(self, key: str) -> str:
         value = self.get(key)
@@ -179,9 +196,8 @@ class State(MutableMapping[str, str]):
             if stop <= start:
                 return iter(())
         # Python compares strings by code point, which is also the order of their UTF-8 bytes.
-        writes = self._earlier | self._own
-        inside = [(key, value) for key, value in writes.items() if start <= key and (stop is None or key < stop)]
-        return overlay(self._stored.scan(start, stop), sorted(inside, reverse=True))
+        inside = [(key, value) for key, value in self._own.items() if start <= key and (stop is None or key < stop)]
+        return overlay(self._ranges.entries(start, stop), sorted(inside, reverse=True))
 
     def __iter__(self) -> Iterator[str]:
         return (key for key, _ in self.range())

@@ -57,6 +57,16 @@ func run(state *pbft.State, call *pbft.Call, words []string) (string, error) {
 			return true
 		})
 		return strings.Join(entries, " "), nil
+	case "take":
+		var first string
+		state.Range("q/", "q0", func(key, _ string) bool {
+			first = key
+			return false
+		})
+		state.Delete(first)
+		return first, nil
+	case "fetch":
+		state.Prefetch(words[1:]...)
 	case "grow":
 		state.Range("", "", func(key, value string) bool {
 			state.Set(key+"+", value)
