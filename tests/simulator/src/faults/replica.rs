@@ -96,21 +96,20 @@ impl World {
 mod tests {
     use crate::options::{Fault, Options};
     use crate::plan::Workload;
+    use crate::program::Defect;
     use crate::run::{draw_world, run_catching_panics, run_phases};
 
     #[test]
-    fn r09_a_replica_whose_program_was_faulty_replays_its_batches_and_votes_again() {
+    fn r40_a_replica_whose_program_is_erratic_keeps_the_right_state_and_its_vote() {
         let faults = [Fault::Nondeterminism, Fault::Crash].into();
         let options = Options { lies: vec![], faults, replicas: Some(4), ..Options::default() };
-        let is_replayed = |seed| {
-            let mut world = draw_world(Workload::Program, seed, &options, true);
-            let Some(faulty) = world.plan.replica_faults.keys().next().copied() else { return false };
-            let outcome = run_catching_panics(seed, &mut world, run_phases);
-            assert_eq!(outcome.violation, None, "seed {seed}");
-            let is_corrected = outcome.lines.iter().any(|line| line.contains("corrects its program"));
-            let votes = world.processes[faulty as usize].replica().is_some_and(|replica| replica.non_voting_reason().is_none());
-            is_corrected && votes
+        let erratic = |seed| {
+            let world = draw_world(Workload::Program, seed, &options, false);
+            let (replica, _) = world.plan.activities.program_defect.filter(|(_, defect)| *defect == Defect::Erratic)?;
+            Some((seed, world, replica))
         };
-        assert!((0..100).any(is_replayed), "no seed replays a corrected program");
+        let (seed, mut world, replica) = (0..100).find_map(erratic).expect("some seed has an erratic program");
+        assert_eq!(run_catching_panics(seed, &mut world, run_phases).violation, None, "seed {seed}");
+        assert_eq!(world.processes[replica as usize].replica().unwrap().non_voting_reason(), None);
     }
 }
