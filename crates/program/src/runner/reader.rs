@@ -230,7 +230,10 @@ impl Reader {
         let done = run.result.map_err(|(failure, _)| failure.refusal());
         let results = match done.and_then(|done| passed_limit(&done, limits).map_or(Ok(done), Err)) {
             Ok(done) => Vec::from_iter(done.results.iter().map(|result| encode_result(result.as_ref()))),
-            Err(reason) if reads.len() == 1 => vec![refusal(reason)],
+            Err(reason) if let [read] = &reads[..] => {
+                tracing::warn!(event = "read_refused", "refused a read of client {}: {reason}", read.key.client);
+                vec![refusal(reason)]
+            }
             Err(_) => {
                 let max_reads = reads.len() / 2;
                 return reads.into_iter().rev().for_each(|read| self.add(Read { max_reads, ..read }, VecDeque::push_front));

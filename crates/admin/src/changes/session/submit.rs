@@ -7,7 +7,8 @@ use crate::diagnosis::voters::able_voters;
 use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Signature, SignedDigest, verify};
 use pbft_message::{
-    Amendment, ChangeError, ClusterAction, ClusterOperation, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
+    Amendment, ChangeError, ClusterAction, ClusterOperation, Configuration, Epoch, ProgramObstacle, ReplicaId, SignatureList,
+    SignedChange,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -147,11 +148,13 @@ async fn collect_ready(
     }
 }
 
-/// An objection from f + 1 replicas, other than that of a replica that is still executing an earlier epoch or revision.
+/// An objection from f + 1 replicas, other than that of a replica that is still executing an earlier epoch or revision, or
+/// whose program is still starting.
 fn shared_objection<'a>(answers: &'a Answers, current: &Configuration) -> Option<&'a ChangeError> {
     let is_behind = |error: &ChangeError| match error {
         ChangeError::Stale { current: theirs, .. } => *theirs < current.epoch(),
         ChangeError::StalePolicy { proposed, current: theirs } => theirs < proposed,
+        ChangeError::Unsupported(reason) => *reason == ProgramObstacle::Starting.to_string(),
         _ => false,
     };
     let objections = || answers.values().filter_map(|answer| answer.as_ref().err()).filter(|error| !is_behind(error));

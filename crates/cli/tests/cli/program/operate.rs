@@ -163,3 +163,13 @@ fn r40_a_migration_survives_kill_9_and_gives_nobody_new_rights_until_the_operato
     network.succeed(&format!("account grant default --read =bob {AS_OPERATOR}"));
     assert_eq!(network.line("get bob").text(), "7");
 }
+
+#[test]
+fn r22_a_new_version_waits_for_programs_that_are_still_starting() {
+    let mut network = ledger_network(None);
+    network.shell().write("slow.sh", format!("sleep 3; exec {}", second_ledger()));
+    (0..4).for_each(|replica| set_command(&network, replica, &format!("sh {}/slow.sh", network.folder().display())));
+    network.restart_all();
+    network.succeed(&format!("change version --service-version 2 --timeout 60s {AS_OPERATOR}"));
+    assert_eq!([call(&network, "open"), call(&network, "burn 1")], ["1000", "burnt"]);
+}
