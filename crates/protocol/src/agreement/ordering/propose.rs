@@ -19,7 +19,7 @@ use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::{Timer, Timers, fraction};
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{Batch, Descriptor, SequenceNumber, Verified};
+use pbft_message::{Batch, ClientId, Descriptor, SequenceNumber, Verified};
 use std::time::Duration;
 
 /// The longest batching delay, used behind a full batch, is the base timeout divided by this.
@@ -28,6 +28,8 @@ const BATCH_DELAY_DIVISOR: u32 = 5;
 const SMALL_BATCH_DIVISOR: usize = 16;
 /// If a round of votes waits this long for disks and links, small batches use the whole pipeline.
 const SLOW_ROUND: Duration = Duration::from_millis(2);
+/// The longest time for which a replica's report waits for those that complete it.
+const REPORT_DELAY: Duration = Duration::from_millis(3);
 /// The most null requests that are proposed at once. A request that arrives meanwhile waits for all of them.
 const PADDING_BURST: u64 = 64;
 /// The longest idle time before padding while a client waits for a checkpoint.
@@ -66,7 +68,12 @@ impl Primary<'_> {
         if !self.rules().is_leading() {
             return;
         }
-        while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
+        let reports_due = self.further_reports_due();
+        while reports_due.is_none()
+            && self.requests.has_unproposed()
+            && self.has_capacity_to_propose()
+            && !self.should_delay_batch()
+        {
             let now = self.context.now.monotonic;
             let executed = self.ordering.executed;
             let limits = self.batch_limits();
@@ -83,7 +90,8 @@ impl Primary<'_> {
             self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }
         let now = self.context.now.monotonic;
-        self.proposer.next_batch_at = self.further_batch_due().filter(|due| *due > now && self.requests.has_unproposed());
+        let due = reports_due.or_else(|| self.further_batch_due());
+        self.proposer.next_batch_at = due.filter(|due| *due > now && self.requests.has_unproposed());
         // Large batches have filled the memory, and only a checkpoint frees it: reach the next one with null requests.
         if self.requests.has_unproposed() && self.last_proposed() <= self.ordering.frontier && self.is_memory_full() {
             self.pad_to_checkpoint();
@@ -115,6 +123,19 @@ impl Primary<'_> {
         let last = self.last_proposed_at()?;
         let pipeline = u32::try_from(self.context.config.limits.pipeline).ok()?;
         Some(last.saturating_add(fraction(delays.usual(), pipeline)))
+    }
+
+    /// The time until which the next batch waits for further reports on a program's round (R40). A round needs f + 1 reports, so
+    /// a batch with fewer would only add its cost. Between distant replicas, they arrive too far apart for that.
+    fn further_reports_due(&self) -> Option<Duration> {
+        let members = self.context.members();
+        if !members.allows_rounds() || self.context.local_delays.idle_per_round() >= SLOW_ROUND {
+            return None;
+        }
+        let reporters = members.replicas.iter().map(|replica| ClientId(replica.signing_key));
+        let arrivals = Vec::from_iter(reporters.filter_map(|reporter| self.requests.unproposed_since(reporter)));
+        let due = arrivals.iter().min()?.saturating_add(REPORT_DELAY);
+        (arrivals.len() < members.weak_quorum() && self.context.now.monotonic < due).then_some(due)
     }
 
     fn is_further_batch_due(&self) -> bool {

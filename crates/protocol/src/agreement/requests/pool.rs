@@ -341,6 +341,12 @@ impl RequestPool {
         Some(self.waiting.get(self.round_robin.front()?)?.unserved_since)
     }
 
+    /// The time of arrival of a client's first unproposed request.
+    pub fn unproposed_since(&self, client: ClientId) -> Option<Duration> {
+        let waiting = self.waiting.get(&client)?;
+        Some(waiting.requests.get(waiting.unproposed.first()?)?.since)
+    }
+
     /// The number of unproposed requests, and their estimated size in bytes.
     pub fn size_unproposed(&self) -> (usize, usize) {
         let each = self.bytes.checked_div(self.count).unwrap_or(0);
