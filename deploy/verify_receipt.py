@@ -321,6 +321,8 @@ def parse_genesis(text: str) -> Genesis:
         encoded += little(2, 1) + service.encoded_number("first_version", 0, 4)
     if "first_quota_bytes" in service.settings:
         encoded += little(3, 1) + service.encoded_number("first_quota_bytes", 0, 8)
+    if "first_state" in service.settings:
+        encoded += little(0, 1) + service.key("first_state")
     service.finish()
 
     replicas = top.key_pairs("replicas")
@@ -618,6 +620,8 @@ def verify_text(text: str, genesis: Genesis, trust: Trust) -> list[Receipt]:
 
 COMMAND_PREFIX = b"\xfe\xff\xff\xff"
 LOGIN_PREFIX = b"\xfd\xff\xff\xff"
+GATEWAY_CALL = b"\xffcall:"
+GATEWAY_ANSWER = b"\xffanswer:"
 REGISTER_COMMAND_TAG = 22
 REGISTER_RESPONSE_TAG = 14
 
@@ -882,8 +886,42 @@ def describe_call(operation: bytes, result: bytes) -> str:
     """Describes a call of a program. The marks of a read and of a refusal start with a byte that no text contains."""
     read, refused = b"\xffread:", b"\xffrefused:"
     verb = "read" if operation.startswith(read) else "call"
+    operation, user = unwrap_operation(operation.removeprefix(read))
+    result, number = unwrap_result(result)
     outcome = "refused with" if result.startswith(refused) else "the result was"
-    return f"{verb} {quoted(operation.removeprefix(read))}: {outcome} {quoted(result.removeprefix(refused))}"
+    return f"{verb} {quoted(operation)}{user}: {outcome} {quoted(result.removeprefix(refused))}{number}"
+
+
+def unwrap_operation(operation: bytes) -> tuple[bytes, str]:
+    """Returns the text for the program, and words for the user, if a gateway has sent the operation."""
+    reader = Reader(operation)
+    try:
+        require(reader.take(len(GATEWAY_CALL)) == GATEWAY_CALL, "not from a gateway")
+        user = ""
+        if reader.is_present():
+            user = f", for the user {read_name(reader)}"
+            reader.optional(lambda: reader.number(8))  # The generation of the password.
+        if reader.is_present():
+            reader.take(32)  # The digests of the idempotency key and of the certificate's origin.
+            reader.optional(lambda: reader.take(32))
+        text = reader.string()
+        reader.finish("operation")
+    except Invalid:
+        return operation, ""
+    return text, user
+
+
+def unwrap_result(result: bytes) -> tuple[bytes, str]:
+    """Returns the program's result, and words for the call's number, if the answer to a gateway has them."""
+    reader = Reader(result)
+    try:
+        require(reader.take(len(GATEWAY_ANSWER)) == GATEWAY_ANSWER and reader.number(4) == 0, "not a settled call")
+        number = reader.number(8)
+        inner = reader.string()
+        reader.finish("result")
+    except Invalid:
+        return result, ""
+    return inner, f" (call {number})"
 
 
 def describe(operation: bytes, result: bytes, genesis: Genesis) -> str:

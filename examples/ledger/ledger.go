@@ -29,13 +29,6 @@ func execute(state *pbft.State, call *pbft.Call) (string, error) {
 		return text(balance(state, call.Client)), nil
 	case is("balance", 1):
 		return text(balance(state, words[1])), nil
-	case is("total", 0):
-		var total uint64
-		state.Range("", "", func(_, value string) bool {
-			total += number(value)
-			return true
-		})
-		return text(total), nil
 	}
 	return "", unknown
 }

@@ -13,8 +13,6 @@ def execute(state: State, call: Call) -> str:
             return "paid"
         case ["balance", *name] if len(name) <= 1:
             return state.get(name[0] if name else call.client, "0")
-        case ["total"]:
-            return str(sum(map(int, state.values())))
     raise Refused("unknown operation")
 
 serve("ledger", execute)

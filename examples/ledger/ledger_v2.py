@@ -16,8 +16,6 @@ def execute(state: State, call: Call) -> str:
             return "burnt"
         case ["balance", *name] if len(name) <= 1:
             return state.get(name[0] if name else call.client, "0")
-        case ["total"]:
-            return str(sum(map(int, state.values())))
     raise Refused("unknown operation")
 
 

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"strings"
 	"unicode/utf8"
 )
 
 const (
-	maxDoneBytes = 8 << 20
-	maxWrites    = 65536
+	maxDoneBytes    = 8 << 20
+	maxWrites       = 65536
+	maxFailures     = 64
+	maxFailureBytes = 8000
 )
 
 // Execute runs one call and returns its result. If it returns an error or panics, the call's writes are undone.
@@ -28,33 +31,6 @@ const (
 	notUTF8 = Refused("the text is not valid UTF-8")
 )
 
-// Call is one operation of a client.
-type Call struct {
-	// Client is the client's signing key in hexadecimal.
-	Client string `json:"client"`
-	// Operation is the text that the client sent.
-	Operation string `json:"operation"`
-	// Version is the version of the service that the cluster runs.
-	Version uint64 `json:"-"`
-
-	time uint64
-	// Only a read has it. It is a pointer, so that a copy of the call sets it too.
-	askedTime *bool
-}
-
-// needsOrdering is the panic that ends a read which has asked for the time.
-type needsOrdering struct{}
-
-// Time returns the agreed time in microseconds since 1970. A call that uses it cannot be answered as a read:
-// Time then panics, and the library refuses the call.
-func (c *Call) Time() uint64 {
-	if c.askedTime != nil {
-		*c.askedTime = true
-		panic(needsOrdering{})
-	}
-	return c.time
-}
-
 // request is the body of an execute or a read.
 type request struct {
 	Version uint64
@@ -62,6 +38,7 @@ type request struct {
 	Forget  bool
 	// Whether the replica wants each call's writes apart.
 	SeparateWrites bool `json:"separate_writes"`
+	Accounts       []string
 	Calls          []Call
 }
 
@@ -75,10 +52,18 @@ type result struct {
 	writes []write
 }
 
+// failure describes the error or the panic of a call.
+type failure struct {
+	call int
+	text string
+}
+
 // done is valid until the next message, which reuses the memory of writes.
 type done struct {
 	results  []result
 	writes   []write
+	effects  []effect
+	failures []failure
 	separate bool
 	tooLarge bool
 }
@@ -90,14 +75,15 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 	if request.Forget {
 		stored.cache.forget()
 	}
-	var askedTime *bool
-	if read {
-		askedTime = new(bool)
-	}
+	shared := &state.context
+	*shared = context{time: request.Time, accounts: request.Accounts, isRead: read}
 	for i := range request.Calls {
-		request.Calls[i].askedTime = askedTime
-		request.Calls[i].Version = request.Version
-		request.Calls[i].time = request.Time
+		call := &request.Calls[i]
+		call.context = shared
+		call.Version = request.Version
+		if call.Account == "" {
+			call.Account = call.Client
+		}
 	}
 	if service.Prefetch != nil {
 		// The hint gets a copy of each call, so that it cannot change a result.
@@ -106,6 +92,7 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 			stored.want(hintedKeys(service.Prefetch, &copied))
 		}
 		stored.fetchWanted()
+		shared.effects = nil
 	}
 
 	results := make([]result, len(request.Calls))
@@ -113,11 +100,10 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 	var own []write
 	ownBytes := 0
 	for i := range request.Calls {
-		if read {
-			*askedTime = false
-		}
-		text, ok := runCall(service.Execute, state, &request.Calls[i])
-		if read && (writes.callHasWritten() || *askedTime) {
+		shared.position, shared.askedTime = i, false
+		earlierEffects := len(shared.effects)
+		text, ok := runCall(service.functionFor(&request.Calls[i]), state, &request.Calls[i])
+		if read && (writes.callHasWritten() || len(shared.effects) > earlierEffects || shared.askedTime) {
 			results[i] = result{notRead: true}
 		} else {
 			results[i] = result{text: text, ok: ok}
@@ -132,12 +118,17 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 		}
 		if results[i].ok {
 			state.ranges.follow(writes)
+		} else {
+			shared.effects = shared.effects[:earlierEffects]
+		}
+		for _, effect := range shared.effects[earlierEffects:] {
+			ownBytes += len(effect.name) + len(effect.text)
 		}
 		writes.endCall(results[i].ok)
 		resultBytes += len(results[i].text)
 		count, writeBytes := len(writes.list), writes.bytes
 		if request.SeparateWrites {
-			count, writeBytes = len(own), ownBytes
+			count, writeBytes = len(own)+len(shared.effects), ownBytes
 		}
 		if resultBytes+writeBytes > maxDoneBytes || count > maxWrites {
 			return done{tooLarge: true}
@@ -146,7 +137,7 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 	for _, write := range writes.list {
 		stored.cache.put(write.key, write.value)
 	}
-	return done{results: results, writes: writes.list, separate: request.SeparateWrites}
+	return done{results: results, writes: writes.list, effects: shared.effects, failures: shared.failures, separate: request.SeparateWrites}
 }
 
 // runCall returns the call's result and true, or its refusal and false.
@@ -158,7 +149,7 @@ func runCall(execute Execute, state *State, call *Call) (text string, ok bool) {
 		if refusal, refused := cause.(Refused); refused {
 			text, ok = string(refusal), false
 		} else if _, ended := cause.(needsOrdering); !ended && !returned {
-			fmt.Fprintf(os.Stderr, "panic: %v\n%s", cause, debug.Stack())
+			state.context.report(fmt.Sprintf("panic: %v\n%s", cause, debug.Stack()))
 			text, ok = string(failed), false
 		}
 		if !utf8.ValidString(text) {
@@ -167,19 +158,33 @@ func runCall(execute Execute, state *State, call *Call) (text string, ok bool) {
 	}()
 	text, err := execute(state, call)
 	if err != nil {
-		text = string(refusalOf(err))
+		text = string(state.context.refusalOf(err))
 	}
 	returned = true
 	return text, err == nil
 }
 
-func refusalOf(err error) Refused {
+func (c *context) refusalOf(err error) Refused {
 	var refusal Refused
 	if errors.As(err, &refusal) {
 		return refusal
 	}
-	fmt.Fprintln(os.Stderr, "error:", err)
+	c.report(fmt.Sprintln("error:", err))
 	return failed
+}
+
+// report passes on why the current call has failed. Only a cluster that has migrated logs the errors of a done.
+func (c *context) report(text string) {
+	if c.accounts == nil {
+		fmt.Fprint(os.Stderr, text)
+		return
+	}
+	if len(text) > maxFailureBytes {
+		text = text[:maxFailureBytes]
+	}
+	if len(c.failures) < maxFailures {
+		c.failures = append(c.failures, failure{c.position, strings.ToValidUTF8(text, "\ufffd")})
+	}
 }
 
 // hintedKeys ignores a panic, because the keys are only a hint.

@@ -36,18 +36,39 @@ func plainCalls(list string) ([]Call, bool) {
 	if next() != "{" {
 		return nil, false
 	}
-	calls := make([]Call, 0, strings.Count(list, `"`)/8+1)
-	for next() == "client" && next() == ":" {
-		client := next()
-		if next() != "," || next() != "operation" || next() != ":" {
-			break
+	calls := make([]Call, 0, strings.Count(list, `"},{"`)+1)
+	var call Call
+	for {
+		field := call.field(next())
+		if field == nil || next() != ":" {
+			return nil, false
 		}
-		calls = append(calls, Call{Client: client, Operation: next()})
-		if after := next(); after != "},{" {
-			return calls, after == "}]}}\n"
+		*field = next()
+		switch after := next(); after {
+		case ",":
+		case "},{":
+			calls = append(calls, call)
+			call = Call{}
+		default:
+			return append(calls, call), after == "}]}}\n"
 		}
 	}
-	return nil, false
+}
+
+func (c *Call) field(name string) *string {
+	switch name {
+	case "client":
+		return &c.Client
+	case "account":
+		return &c.Account
+	case "user":
+		return &c.User
+	case "timer":
+		return &c.Timer
+	case "operation":
+		return &c.Operation
+	}
+	return nil
 }
 
 // decodeValues avoids encoding/json where it can, because that would allocate for each value.

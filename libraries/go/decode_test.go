@@ -16,6 +16,7 @@ func TestTheShortcutDecodesAsEncodingJSONDoes(t *testing.T) {
 		`{"read":{"calls":[{"client":"a","operation":"x","new":"y"}]}}`,
 		`{"read":{"calls":[{"client":"a","new":"y","operation":"x"}]}}`,
 		`{"read": {"calls": [{"client": "a", "operation": "x"}]}}`,
+		`{"read":{"accounts":["calls"],"calls":[{"client":"a","account":"b","user":"c","operation":"x"},{"timer":"t"}]}}`,
 		`{"read":{"calls":[]}}`,
 	} {
 		var expected work

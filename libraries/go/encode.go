@@ -1,6 +1,9 @@
 package pbft
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // appendDone avoids encoding/json, which would allocate for each write and sort the keys.
 func appendDone(line []byte, outcome done) []byte {
@@ -14,21 +17,76 @@ func appendDone(line []byte, outcome done) []byte {
 		}
 		line = appendResult(line, result)
 	}
+	line = append(line, ']')
 	if outcome.separate {
-		line = append(line, `],"separate_writes":[`...)
+		line = append(line, `,"separate_writes":[`...)
 		for i, result := range outcome.results {
 			if i > 0 {
 				line = append(line, ',')
 			}
 			line = appendWrites(line, result.writes)
 		}
-		return append(line, `]}}`...)
+		line = append(line, ']')
+	} else if len(outcome.writes) > 0 {
+		line = appendWrites(append(line, `,"writes":`...), outcome.writes)
 	}
-	if len(outcome.writes) == 0 {
-		return append(line, `]}}`...)
+
+	events, timers, errors := list{name: "events"}, list{name: "timers"}, list{name: "errors"}
+	for _, effect := range outcome.effects {
+		if effect.kind == emitted {
+			line = events.beginItem(line, effect.call)
+			line = append(appendField(appendField(line, "topic", effect.name), "text", effect.text), '}')
+		}
 	}
-	line = append(line, `],"writes":`...)
-	return append(appendWrites(line, outcome.writes), `}}`...)
+	line = events.end(line)
+	for _, effect := range outcome.effects {
+		if effect.kind != emitted {
+			line = append(appendTimer(timers.beginItem(line, effect.call), effect), '}')
+		}
+	}
+	line = timers.end(line)
+	for _, failure := range outcome.failures {
+		line = append(appendField(errors.beginItem(line, failure.call), "text", failure.text), '}')
+	}
+	return append(errors.end(line), `}}`...)
+}
+
+// list is a field of a done that is left out if it has no items.
+type list struct {
+	name     string
+	hasItems bool
+}
+
+// beginItem opens an object, and gives it the position of its call.
+func (l *list) beginItem(line []byte, call int) []byte {
+	line = append(line, ',')
+	if !l.hasItems {
+		line = append(appendString(line, l.name), `:[`...)
+		l.hasItems = true
+	}
+	return strconv.AppendInt(append(line, `{"call":`...), int64(call), 10)
+}
+
+func (l *list) end(line []byte) []byte {
+	if l.hasItems {
+		return append(line, ']')
+	}
+	return line
+}
+
+// appendField appends a field that is not the first of its object.
+func appendField(line []byte, name, text string) []byte {
+	line = appendString(append(line, ','), name)
+	return appendString(append(line, ':'), text)
+}
+
+func appendTimer(line []byte, change effect) []byte {
+	line = appendField(line, "name", change.name)
+	if change.kind == cancelled {
+		return append(line, `,"timer":null`...)
+	}
+	line = strconv.AppendUint(append(line, `,"timer":{"time":`...), change.time, 10)
+	return append(appendField(line, "operation", change.text), '}')
 }
 
 func appendWrites(line []byte, writes []write) []byte {

@@ -9,9 +9,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 )
 
-const protocol = 1
+const (
+	protocol      = 1
+	upgradeTimers = "upgrade/"
+)
 
 // Service describes a service program.
 type Service struct {
@@ -23,6 +27,15 @@ type Service struct {
 	Execute Execute
 	// Prefetch, if set, names the keys that a call will read, so that those of many calls are fetched together.
 	Prefetch func(*Call) []string
+	// Upgrade, if set, is called when the cluster switches to another version, and for timers whose names begin with "upgrade/".
+	Upgrade Execute
+}
+
+func (s *Service) functionFor(call *Call) Execute {
+	if s.Upgrade != nil && strings.HasPrefix(call.Timer, upgradeTimers) {
+		return s.Upgrade
+	}
+	return s.Execute
 }
 
 // Serve answers the replica that started this process, and exits when the replica does.
@@ -40,6 +53,9 @@ func Serve(service Service) {
 	hello := map[string]any{"protocol": protocol, "service": service.Name, "version": service.Version}
 	if build, err := buildDigest(); err == nil {
 		hello["build"] = build
+	}
+	if service.Upgrade != nil {
+		hello["upgrade"] = true
 	}
 	replica.send(map[string]any{"hello": hello})
 	state := newState(replica)

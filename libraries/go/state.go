@@ -7,9 +7,10 @@ import "unicode/utf8"
 // It is valid only during the call that receives it, and is not safe for concurrent use.
 // Its methods panic with a Refused if an argument is not valid UTF-8.
 type State struct {
-	stored *stored
-	writes writes
-	ranges ranges
+	stored  *stored
+	writes  writes
+	ranges  ranges
+	context context
 }
 
 func newState(replica replica) *State {

@@ -3,7 +3,9 @@ package pbft
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
+	"time"
 )
 
 func TestARangeStopsWhenAsked(t *testing.T) {
@@ -44,5 +46,39 @@ func TestATesterAppliesCallsButNotReads(t *testing.T) {
 	}
 	if _, err := tester.Call("alice", "go"); err != nil || !reflect.DeepEqual(tester.State, map[string]string{"alice": "go 2 5"}) {
 		t.Fatal(err, tester.State)
+	}
+}
+
+func TestAPanicIsNoRefusal(t *testing.T) {
+	_, err := NewTester(func(*State, *Call) (string, error) { panic("detail") }).Call("alice", "")
+	if _, refused := err.(Refused); refused || !strings.Contains(err.Error(), "panic: detail") {
+		t.Fatal(err)
+	}
+}
+
+func TestTimersRunAtTheirTimesAndAnUpgradeRunsInSteps(t *testing.T) {
+	tester := NewTester(func(_ *State, call *Call) (string, error) {
+		call.Emit(call.Timer+call.Account+call.User, fmt.Sprint(call.Time(), call.Accounts()))
+		call.Schedule("tick", call.Time()+2, "")
+		return "", nil
+	})
+	tester.Upgrade = func(state *State, call *Call) (string, error) {
+		state.Set("steps", call.Operation+"x")
+		if len(call.Operation) < 2 {
+			call.Schedule(call.Timer, call.Time(), call.Operation+"x")
+		}
+		return "", nil
+	}
+	tester.Time, tester.User, tester.Accounts = 0, "ann", []string{"b", "a"}
+	_, _ = tester.Call("a", "")
+	events := []Event{{"aann", "0 [a b]"}, {"tick", "2 [a b]"}, {"tick", "4 [a b]"}}
+	if err := tester.Wait(5 * time.Microsecond); err != nil || !reflect.DeepEqual(tester.Events, events) {
+		t.Fatal(err, tester.Events)
+	}
+	if err := tester.Switch(2); err != nil || tester.State["steps"] != "x" {
+		t.Fatal(err, tester.State)
+	}
+	if err := tester.Wait(0); err != nil || tester.State["steps"] != "xxx" || len(tester.Timers) != 1 {
+		t.Fatal(err, tester.State, tester.Timers)
 	}
 }

@@ -67,7 +67,8 @@ class Replica:
         return self.run("read", operations, fields)
 
     def run(self, kind, operations, fields):
-        self.send({kind: {"version": 1, **fields, "calls": [{"client": "a1", "operation": text} for text in operations]}})
+        calls = [call if isinstance(call, dict) else {"client": "a1", "operation": call} for call in operations]
+        self.send({kind: {"version": 1, **fields, "calls": calls}})
         done = self.answer_until_done()
         for key, value in (write for writes in [done.get("writes", {}), *done.get("separate_writes", [])] for write in writes.items()):
             if value is None:

@@ -60,6 +60,14 @@ def run(state, call, words):
             state.update((str(number), "x" * int(size)) for number in range(int(count)))
         case ["call"]:
             return f"{call.client} {call.version}"
+        case ["caller"]:
+            return "|".join([call.account, call.user or "", call.timer or "", *call.accounts])
+        case ["emit", topic, text]:
+            call.emit(topic, text)
+        case ["schedule", name, time, operation]:
+            call.schedule(name, int(time), operation)
+        case ["cancel", name]:
+            call.cancel(name)
         case ["time"]:
             return str(call.time)
         case ["print"]:
@@ -122,4 +130,4 @@ def deepest_read(state, key, depth=0):
         return depth
 
 
-serve("scripted", execute, version=2)
+serve("scripted", execute, version=2, upgrade=lambda state, call: f"upgraded {call.operation}")

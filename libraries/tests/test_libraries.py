@@ -14,6 +14,7 @@ from mock_replica import CHECKOUT, TIME, Replica, go_program, python_program
 
 MIB = 1 << 20
 FAILED = {"refused": "the program failed on this call"}
+MIGRATED = {"separate_writes": True, "accounts": ["alpha", "beta"]}
 NOT_UTF8 = {"refused": "the text is not valid UTF-8"}
 
 # The kind of message, the operation, its result, and what it logs. The state has a = 1, written with strings of a type of their own,
@@ -55,8 +56,38 @@ class WithReplica:
 class Library(WithReplica):
     def test_the_hello_and_the_fields_of_a_call(self):
         self.assertRegex(self.replica.hello["hello"].pop("build"), "^[0-9a-f]{32}$")
-        self.assertEqual(self.replica.hello, {"hello": {"protocol": 1, "service": "scripted", "version": 2}})
+        self.assertEqual(self.replica.hello, {"hello": {"protocol": 1, "service": "scripted", "version": 2, "upgrade": True}})
         self.assertEqual(self.replica.execute("call", "time", "", version=2, unknown=[]), {"results": ok("a1 2", str(TIME), "")})
+
+    def test_a_call_names_its_account_user_or_timer(self):
+        callers = [{"client": "a1"}, {"client": "a1", "account": "beta", "user": "ann"}, {"client": "", "timer": "t"}]
+        done = self.replica.execute(*({**caller, "operation": "caller"} for caller in callers), **MIGRATED)
+        self.assertEqual(done["results"], ok("a1|||alpha|beta", "beta|ann||alpha|beta", "||t|alpha|beta"))
+
+    def test_only_the_timers_of_an_upgrade_reach_its_function(self):
+        calls = [{"client": "", "timer": name, "operation": "get a"} for name in ("upgrade/from/1", "upgrades")]
+        self.assertEqual(self.replica.execute(*calls, **MIGRATED)["results"], ok("upgraded get a", "absent"))
+
+    def test_events_and_timers_belong_to_calls_that_succeed(self):
+        effects = f'emit t "x";schedule a {2**64 - 1} go;cancel b;emit u y'
+        done = self.replica.execute(f"{effects};refuse", "get z", f"get y;copied {effects}", "emit t z", **MIGRATED)
+        events = [(2, "t", '"x"'), (2, "u", "y"), (3, "t", "z")]
+        self.assertEqual([(event["call"], event["topic"], event["text"]) for event in done["events"]], events)
+        timer = {"time": 2**64 - 1, "operation": "go"}
+        self.assertEqual(done["timers"], [{"call": 2, "name": "a", "timer": timer}, {"call": 2, "name": "b", "timer": None}])
+
+    def test_events_and_timers_need_an_ordered_call_a_migrated_cluster_and_room(self):
+        effects = ["emit t x", "schedule a 1 go", "cancel a"]
+        self.assertEqual(self.replica.read(*effects, accounts=[]), {"results": [None] * 3})
+        self.assertEqual(self.replica.execute(*effects), {"results": [{"refused": "events and timers need a cluster that has migrated"}] * 3})
+        for effect in "emit t ", "schedule a 1 ":
+            self.assertEqual(self.replica.execute(*[effect + "x" * MIB] * 8, **MIGRATED), {"too_large": True})
+        self.assertEqual(self.replica.execute("fill 65536 0;cancel a", **MIGRATED), {"too_large": True})
+
+    def test_a_migrated_cluster_gets_tracebacks_apart_from_the_output(self):
+        done = self.replica.execute("print", *["fail"] * 70, **MIGRATED)
+        self.assertEqual(([error["call"] for error in done["errors"]], self.replica.logged()), (list(range(1, 65)), "printed\n"))
+        self.assertIn("local detail", done["errors"][0]["text"])
 
     def test_a_call_sees_pending_writes(self):
         self.replica.state = {"old": "1"}
@@ -270,7 +301,6 @@ class Ledger(WithReplica):
             ("balance", *ok("995")),
             ("balance bob", *ok("5")),
             ("balance nobody", *ok("0")),
-            ("total", *ok("1000")),
         ]
         operations, results = zip(*expected, strict=True)
         self.assertEqual(self.replica.execute(*operations), {"results": list(results), "writes": {"a1": "995", "bob": "5"}})

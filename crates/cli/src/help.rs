@@ -11,6 +11,8 @@ Try it:
 
 Use your own service:
   call         Send an operation, and print its result
+  calls        Print a program's calls with their results, writes and events
+  service      Test a program, and load or export its state
 
 Read and write:
   get          Read a key or a range of keys
@@ -65,7 +67,6 @@ Prove what happened:
 Test and measure:
   testnet      Create the files of a test network
   byzantine    Run a lying replica in a test network
-  service      Find the mistakes in a service program
   sim          Play a scripted trace on simulated replicas
   bench        Measure throughput, latency and cost
 

@@ -45,6 +45,8 @@ const fn method(service: &'static str, name: &'static str, kind: Kind, json_path
 pub static OTHER: Method = method("Other", "Other", Kind::Read, &[]);
 
 static CALL: Method = method(CALLS, "Call", Kind::Write, &[]);
+static FEED: Method = method(CALLS, "Calls", Kind::ServerStream, &[]);
+static STATE: Method = method(CALLS, "State", Kind::ServerStream, &[]);
 
 /// The most frequent come first.
 static METHODS: &[Method] = &[
@@ -109,8 +111,11 @@ pub fn at_grpc_path(path: &str) -> Option<&'static Method> {
 
 /// The method at a JSON path.
 pub fn at_json_path(path: &str) -> Option<&'static Method> {
-    if path == "/v1/call" {
-        return Some(&CALL);
+    match path {
+        "/v1/call" => return Some(&CALL),
+        "/v1/calls" => return Some(&FEED),
+        "/v1/state" => return Some(&STATE),
+        _ => {}
     }
     let path = JSON_PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix))?;
     METHODS.iter().find(|method| method.json_paths.contains(&path))

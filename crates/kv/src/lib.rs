@@ -18,6 +18,7 @@
 //! ```
 
 mod access;
+mod calls;
 mod election;
 mod error;
 mod external_sort;
@@ -34,6 +35,8 @@ mod retry;
 mod scan;
 mod scan_waves;
 mod sealing;
+#[cfg(feature = "command-line")]
+pub mod state_file;
 mod store;
 #[cfg(feature = "command-line")]
 pub mod store_access;
@@ -44,6 +47,7 @@ mod watch;
 mod waves;
 mod zones;
 
+pub use calls::CallFeed;
 pub use election::{Election, Leadership, Observer};
 pub use error::{Error, Loss, PurgeError, Shortfall};
 #[doc(hidden)]

@@ -19,14 +19,14 @@ impl Watch {
     /// Watches `keys` from `revision` on. To continue a read without a gap, pass the read's revision plus one.
     pub fn new(store: &Store, keys: KeyRange, revision: u64) -> Self {
         let mut feed = store.feed(revision);
-        feed.select(&Selection::of([((&keys).into(), true)]));
+        feed.select(&Selection::of([(store.watched((&keys).into()), true)]));
         Self { store: store.clone(), feed, keys, ready: VecDeque::new(), denial: None }
     }
 
     /// Spares the replicas from sending the entries that the events replaced.
     #[doc(hidden)]
     pub fn omit_previous(&mut self) {
-        self.feed.select(&Selection::of([((&self.keys).into(), false)]));
+        self.feed.select(&Selection::of([(self.store.watched((&self.keys).into()), false)]));
     }
 
     /// The revision at which a new watch would continue this one.

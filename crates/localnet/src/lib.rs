@@ -22,6 +22,7 @@ mod hints;
 mod history;
 mod links;
 pub mod live_view;
+mod log_follower;
 mod ports;
 mod process;
 pub mod sim;

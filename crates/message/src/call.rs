@@ -21,7 +21,11 @@ pub const BUSY: &str = "the program is busy";
 /// The refusal of a call for which no f + 1 replicas computed the same outcome.
 pub const OUTCOMES_DIFFER: &str = "the replicas computed different outcomes for this call";
 
-/// The read of the revision of a program's state. If it is ordered, the result is a `u64`. Otherwise the result is empty.
+/// The refusal with which a program's library answers a call whose function has thrown an exception.
+pub const FAILED: &str = "the program failed on this call";
+
+/// The read of the revision of a program's state. If it is ordered, the result is that `u64` and the `u32` version
+/// of the service whose switch was the last to run. Otherwise the result is empty.
 pub const REVISION_READ: &[u8] = b"\xffread:\xffpbft revision 1";
 
 /// The room that each call needs among its request's results, so that it can be refused with [`RESULT_TOO_LARGE`].
@@ -53,18 +57,13 @@ pub fn as_read_only(operation: &[u8]) -> Option<&[u8]> {
     operation.strip_prefix(READ_ONLY)
 }
 
-/// The text of an operation in the form [`read_only`], if a program can be given it.
-pub fn as_text_read(operation: &[u8]) -> Option<&str> {
-    str::from_utf8(as_read_only(operation)?).ok()
-}
-
 /// The question with which a client fetches the result of a program's read at one revision (R34).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PinnedRead<'a> {
     /// The revision.
     pub revision: u64,
-    /// The operation.
-    pub operation: &'a str,
+    /// The operation, without the mark of a read.
+    pub operation: &'a [u8],
 }
 
 impl<'a> PinnedRead<'a> {

@@ -13,6 +13,11 @@ use std::collections::BTreeSet;
 /// The fewest replicas that tolerate a fault.
 pub const MIN_REPLICAS: usize = 4;
 
+/// The highest limit on the size of a key that a genesis can set.
+pub const MAX_KEY_BYTES: usize = 1 << 20;
+/// The same for a value.
+pub const MAX_VALUE_BYTES: usize = 8 << 20;
+
 /// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
 ///
 /// Addresses are not part of it; they are in each replica's configuration. Create one with [`Genesis::new`].
@@ -136,6 +141,9 @@ pub struct ServiceParameters {
     /// The quota with which a service other than `kv` starts, if it is not the default; 1024 to 1099511627776.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "tagged::<3, _, _>", deserialize_with = "only_in_text")]
     pub first_quota_bytes: Option<u64>,
+    /// The digest of the state from which a program starts, as `pbft service digest` prints it. It needs protocol version 4.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "tagged::<0, _, _>", deserialize_with = "only_in_text")]
+    pub first_state: Option<Digest>,
 }
 
 impl Default for Parameters {
@@ -166,6 +174,7 @@ impl Default for ServiceParameters {
             program: false,
             first_version: None,
             first_quota_bytes: None,
+            first_state: None,
         }
     }
 }
@@ -248,8 +257,8 @@ impl ServiceParameters {
         let rules: [(&'static str, bool, &'static str); 6] = [
             ("service.name", !self.program || self.name != DEFAULT_SERVICE, "the name in the program's hello"),
             ("service.buckets", (1..=1 << 17).contains(&self.buckets), "from 1 to 131072"),
-            ("service.max_key_bytes", (1..=1 << 20).contains(&self.max_key_bytes), "from 1 byte to 1 MiB"),
-            ("service.max_value_bytes", self.max_value_bytes <= 8 << 20, "at most 8 MiB"),
+            ("service.max_key_bytes", (1..=MAX_KEY_BYTES).contains(&self.max_key_bytes), "from 1 byte to 1 MiB"),
+            ("service.max_value_bytes", self.max_value_bytes <= MAX_VALUE_BYTES, "at most 8 MiB"),
             ("service.max_range_entries", (1..=100_000).contains(&self.max_range_entries), "from 1 to 100000"),
             (
                 "service.max_result_bytes",
@@ -324,6 +333,12 @@ impl Genesis {
         let reserved_bytes = self.parameters.max_operations.saturating_mul(MIN_RESULT_BYTES);
         let has_room = !self.service.program || reserved_bytes <= self.service.max_result_bytes;
         first_broken([("max_operations", has_room, "for a program, at most one for each 32 bytes of service.max_result_bytes")])?;
+        let can_load = self.service.first_state.is_none() || self.allows_rounds();
+        first_broken([(
+            "service.first_state",
+            can_load,
+            "absent unless the service is a program under protocol version 4 or later",
+        )])?;
         self.service.check()
     }
 
@@ -511,7 +526,7 @@ mod tests {
                 Err(other) => panic!("{other}"),
             }
         };
-        let cases: [(Change, &str); 22] = [
+        let cases: [(Change, &str); 23] = [
             (|genesis| genesis.parameters.checkpoint_interval = 0, "checkpoint_interval"),
             (|genesis| genesis.parameters.log_window = 128, ""),
             (|genesis| genesis.parameters.log_window = 16_384, ""),
@@ -528,6 +543,7 @@ mod tests {
             (|genesis| genesis.service.buckets = 0, "service.buckets"),
             (|genesis| genesis.service.first_version = Some(2), "service.first_version"),
             (|genesis| genesis.service.first_quota_bytes = Some(4096), "service.first_quota_bytes"),
+            (|genesis| genesis.service.first_state = Some(Digest::ZERO), "service.first_state"),
             (|genesis| genesis.service.max_key_bytes = 0, "service.max_key_bytes"),
             (|genesis| genesis.service.max_value_bytes = (8 << 20) + 1, "service.max_value_bytes"),
             (|genesis| genesis.service.max_range_entries = 0, "service.max_range_entries"),

@@ -73,7 +73,9 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
-pub use genesis::{ClientEntry, Genesis, GenesisError, MIN_REPLICAS, Parameters, ReplicaEntry, ServiceParameters};
+pub use genesis::{
+    ClientEntry, Genesis, GenesisError, MAX_KEY_BYTES, MAX_VALUE_BYTES, MIN_REPLICAS, Parameters, ReplicaEntry, ServiceParameters,
+};
 pub use genesis_name::GenesisName;
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};

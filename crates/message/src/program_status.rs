@@ -17,6 +17,8 @@ pub struct ProgramStatus {
     pub build: Option<String>,
     /// The time limit of a call in milliseconds, or `None` if the cluster has not migrated to rounds.
     pub call_millis: Option<u64>,
+    /// The version of the service that the state has, or `None` while the cluster lacks its first state or has not migrated.
+    pub state_version: Option<u32>,
     /// The latest incidents, oldest first.
     pub incidents: Vec<Incident>,
 }
@@ -83,7 +85,7 @@ impl fmt::Display for Claim {
 impl fmt::Display for Incident {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let callers = match &self.callers[..] {
-            [] => "another client".to_owned(),
+            [] => "another client or a timer".to_owned(),
             callers => callers.iter().map(|caller| format!("client {caller}")).collect::<Vec<_>>().join(", "),
         };
         if self.is_refused {

@@ -1,5 +1,6 @@
 //! The reports with which replicas confirm the outcome of a *round*: some calls that each replica's program runs (R40).
 
+use crate::call::{FAILED, OUTCOMES_DIFFER};
 use crate::{Blob, Parameters, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
@@ -106,6 +107,12 @@ impl Part {
     pub fn digest(&self, round: u64) -> Digest {
         Digest::of("pbft outcome", &[&codec::encode(&(round, self.next)), &self.bytes])
     }
+}
+
+/// Whether a refusal shows a defect of the program, and not a decision of its rules.
+pub fn is_failure(reason: &str) -> bool {
+    let of_replica = [Failure::TooSlow, Failure::TooMuchMemory, Failure::Crashed].map(Failure::refusal);
+    [FAILED, OUTCOMES_DIFFER].contains(&reason) || of_replica.contains(&reason)
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ pub struct ProgramCommand {
     pub(crate) memory_bytes: u64,
     /// The data folder of the replica, in which it keeps the records of rounds.
     pub(crate) data: Option<PathBuf>,
+    /// Whether the program is started again when its files change.
+    pub(crate) reloads: bool,
     /// All processes of the command share it, so that `go run` compiles only once. A read-only container may have no room for it.
     temporary_folder: Option<Arc<TempDir>>,
 }
@@ -33,14 +35,16 @@ impl ProgramCommand {
             homes: homes.to_vec(),
             memory_bytes: DEFAULT_PROGRAM_MEMORY_BYTES,
             data: None,
+            reloads: false,
             temporary_folder: temporary_folder.ok().map(Arc::new),
         }
     }
 
-    /// The same command for a replica with this data folder, which allows each copy of the program `memory_bytes`.
+    /// The same command for a replica with this data folder, which allows each copy of the program `memory_bytes`. In a test network,
+    /// the program is started again when its files change.
     #[must_use]
-    pub fn for_replica(self, data: &Path, memory_bytes: u64) -> Self {
-        Self { memory_bytes, data: Some(data.to_owned()), ..self }
+    pub fn for_replica(self, data: &Path, memory_bytes: u64, is_test_network: bool) -> Self {
+        Self { memory_bytes, data: Some(data.to_owned()), reloads: is_test_network, ..self }
     }
 
     /// The only folder in which the program may write.

@@ -31,6 +31,7 @@ mod records;
 mod rounds;
 mod runner;
 mod service;
+mod source_files;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;

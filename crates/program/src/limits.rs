@@ -3,9 +3,7 @@
 use crate::lines::{CallResult, Done, MAX_TEXT_BYTES, MAX_WRITES};
 use pbft_message::ServiceParameters;
 use pbft_message::call::refusal;
-
-/// The bytes that an entry counts for in the quota, in addition to its key and value.
-pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 64;
+pub(crate) use pbft_services::kv::program::ENTRY_OVERHEAD_BYTES;
 
 pub(crate) const OVER_QUOTA: &str = "the state would exceed its quota";
 const NOT_A_READ: &str = "the operation is not a read";
@@ -16,8 +14,12 @@ const VALUE_TOO_LONG: &str = "a value is too long";
 /// The refusal for the first limit on sizes that an outcome passes.
 pub(crate) fn passed_limit(done: &Done, limits: &ServiceParameters) -> Option<&'static str> {
     let results = done.results.iter().flatten().map(|result| result.text().len());
-    let keys = done.all_writes().map(|(key, _)| key.len());
-    let values = done.all_writes().filter_map(|(_, value)| value.as_ref().map(String::len));
+    // A topic and a timer's name count as keys.
+    let events = done.events.iter().map(|event| (&event.topic, Some(&event.text)));
+    let timers = done.timers.iter().map(|change| (&change.name, change.timer.as_ref().map(|timer| &timer.operation)));
+    let entries = done.all_writes().map(|(key, value)| (key, value.as_ref())).chain(events).chain(timers);
+    let keys = entries.clone().map(|(key, _)| key.len());
+    let values = entries.filter_map(|(_, value)| value.map(String::len));
     let bytes: usize = results.chain(keys.clone()).chain(values.clone()).sum();
     // This comes first, so that the refusal is the same whether the program or the replica notices it.
     if done.too_large || bytes > MAX_TEXT_BYTES || keys.clone().count() > MAX_WRITES {

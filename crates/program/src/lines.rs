@@ -1,7 +1,8 @@
 //! The messages between a replica and its program. Each is one line of JSON, in which unknown fields are ignored.
 
-use crate::error::ProgramError;
+use crate::error::{ProgramError, excerpt};
 use pbft_message::ClientId;
+use pbft_services::kv::Timer;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -14,7 +15,7 @@ pub const MAX_LINE_BYTES: usize = 64 << 20;
 pub const MAX_CALLS: usize = 1024;
 /// The most keys in one `get`.
 pub const MAX_KEYS: usize = 1024;
-/// The most writes in one `done`.
+/// The most writes, events and timers in one `done`.
 pub const MAX_WRITES: usize = 1 << 16;
 /// The most bytes of operations, results, keys and values in one message. They fit a line even if JSON escapes each of them.
 pub const MAX_TEXT_BYTES: usize = 8 << 20;
@@ -48,6 +49,9 @@ pub struct Hello {
     /// Identifies the program's code, so that operators can compare their copies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build: Option<String>,
+    /// Whether it wants a call when the cluster switches to another version of the service.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub upgrade: bool,
 }
 
 /// A program's question about the state.
@@ -84,9 +88,49 @@ pub struct Done {
     /// The writes of each call instead, if [`Calls::separate_writes`] allows that.
     #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
     pub separate_writes: Vec<Writes>,
+    /// The events of the calls, in order. This and the next two count only if the message had [`Calls::accounts`].
+    #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<Event>,
+    /// Their changes of timers, in order.
+    #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
+    pub timers: Vec<TimerChange>,
+    /// The exceptions of the calls that have failed. They go to the log, and are no part of the outcome.
+    #[serde(deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<CallError>,
     /// The outcome would exceed [`MAX_TEXT_BYTES`] or [`MAX_WRITES`], and is left out.
     #[serde(skip_serializing_if = "Not::not")]
     pub too_large: bool,
+}
+
+/// An event for the feed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// The position of its call in the message, from 0.
+    pub call: usize,
+    /// The topic.
+    pub topic: String,
+    /// The text.
+    pub text: String,
+}
+
+/// Sets, replaces or cancels a timer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimerChange {
+    /// The position of its call in the message, from 0.
+    pub call: usize,
+    /// The timer's name.
+    pub name: String,
+    /// The new timer, or `None` to cancel it.
+    pub timer: Option<Timer>,
+}
+
+/// The description of an exception.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallError {
+    /// The position of its call in the message, from 0.
+    pub call: usize,
+    /// The text, usually with a stack trace.
+    pub text: String,
 }
 
 /// The result of one call.
@@ -120,7 +164,7 @@ pub enum ToProgram {
 }
 
 /// The contents of an `execute` or a `read`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calls {
     /// The version of the service that is in effect.
     pub version: u32,
@@ -133,15 +177,27 @@ pub struct Calls {
     /// The program may answer with [`Done::separate_writes`].
     #[serde(default, skip_serializing_if = "Not::not")]
     pub separate_writes: bool,
+    /// The names of the cluster's accounts. A cluster that has not migrated has no list, and takes neither events nor timers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<Vec<String>>,
     /// The calls, in order.
     pub calls: Vec<Call>,
 }
 
-/// One operation of a client.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One operation of a client or a timer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// The client's signing key, in hexadecimal.
+    /// The client's signing key, in hexadecimal. It is empty for a timer.
     pub client: String,
+    /// The client's account, if one lists it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// The user within that account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The name of the timer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timer: Option<String>,
     /// The operation.
     pub operation: String,
 }
@@ -185,19 +241,32 @@ impl Done {
 }
 
 impl Call {
-    /// The calls of these clients. Neighbours from one client share the work of formatting its key.
-    pub(crate) fn list<'a>(operations: impl IntoIterator<Item = (ClientId, &'a str)>) -> Vec<Self> {
+    /// A call whose client is yet to be filled in.
+    pub(crate) fn of(operation: &str) -> Self {
+        Self { operation: operation.to_owned(), ..Self::default() }
+    }
+
+    /// Fills in the calls' clients. Neighbours from one client share the work of formatting its key.
+    pub(crate) fn list(unsigned: impl IntoIterator<Item = (Option<ClientId>, Self)>) -> Vec<Self> {
         let mut calls: Vec<Self> = Vec::new();
         let mut previous = None;
-        for (sender, operation) in operations {
+        for (sender, call) in unsigned {
             let client = match calls.last() {
-                Some(last) if previous == Some(sender) => last.client.clone(),
-                _ => sender.0.to_string(),
+                Some(last) if previous == sender => last.client.clone(),
+                _ => sender.map(|sender| sender.0.to_string()).unwrap_or_default(),
             };
-            previous = Some(sender);
-            calls.push(Self { client, operation: operation.to_owned() });
+            previous = sender;
+            calls.push(Self { client, ..call });
         }
         calls
+    }
+
+    /// The caller in words.
+    pub(crate) fn caller(&self) -> String {
+        match &self.timer {
+            Some(name) => format!("timer {}", excerpt(name)),
+            None => format!("client {}", self.client),
+        }
     }
 }
 

@@ -89,15 +89,22 @@ fn check_done(mut done: Done, calls: &Calls) -> Result<Done, &'static str> {
     if !calls.separate_writes {
         done.separate_writes.clear();
     }
+    if calls.accounts.is_none() {
+        done.events.clear();
+        done.timers.clear();
+    }
     let is_separate = !done.separate_writes.is_empty();
+    let last_call = done.events.iter().map(|event| event.call).chain(done.timers.iter().map(|timer| timer.call)).max();
     if done.too_large {
         Ok(done)
     } else if done.results.len() != calls.calls.len() {
         Err("a done must have one result for each call")
     } else if calls.time.is_some() && done.results.contains(&None) {
         Err("only a read may have the result null")
-    } else if calls.time.is_none() && !done.writes.is_empty() {
+    } else if calls.time.is_none() && (!done.writes.is_empty() || last_call.is_some()) {
         Err("a read must not write")
+    } else if last_call.is_some_and(|last| last >= calls.calls.len() || !is_separate) {
+        Err("each event and timer must name one of the calls, and needs separate_writes")
     } else if is_separate && (done.separate_writes.len() != calls.calls.len() || !done.writes.is_empty()) {
         Err("separate_writes must have one object for each call, and replaces writes")
     } else {

@@ -1,10 +1,10 @@
 //! Durations such as `500ms` or `2m`, for command lines and `#[serde(with)]`.
 
-use humantime_serde::re::humantime::{format_duration, parse_duration};
+use humantime_serde::re::humantime::{format_duration, format_rfc3339_seconds, parse_duration, parse_rfc3339};
 use serde::Deserializer;
 use serde::de::{Error, Visitor};
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 pub use humantime_serde::serialize;
 
@@ -28,6 +28,18 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
 /// Formats a duration in the form that [`parse`] accepts.
 pub fn display(duration: Duration) -> String {
     format_duration(duration).to_string()
+}
+
+/// Parses a time such as `2027-02-01T12:00:00Z` into microseconds since 1970.
+pub fn parse_instant(text: &str) -> Option<u64> {
+    parse_rfc3339(text).ok()?.duration_since(UNIX_EPOCH).ok()?.as_micros().try_into().ok()
+}
+
+/// Formats microseconds since 1970 to the second, in the form that [`parse_instant`] accepts. A time after the year 9999 stays a number.
+pub fn display_instant(micros: u64) -> String {
+    const YEAR_10000: u64 = 253_402_300_800_000_000;
+    let time = UNIX_EPOCH.checked_add(Duration::from_micros(micros)).filter(|_| micros < YEAR_10000);
+    time.map_or_else(|| micros.to_string(), |time| format_rfc3339_seconds(time).to_string())
 }
 
 /// Deserialises a duration. Months are accepted, so that existing files keep loading; `pbftd` warns of them.

@@ -8,26 +8,31 @@ import sys
 from typing import NoReturn
 
 from ._build import build_digest
-from ._calls import Execute, run_calls
+from ._calls import Execute, run_calls, with_upgrade
 from ._state import Message, Stored
 
 PROTOCOL = 1
 
 
-def serve(service: str, execute: Execute, *, version: int = 1) -> NoReturn:
+def serve(service: str, execute: Execute, *, version: int = 1, upgrade: Execute | None = None) -> NoReturn:
     """Answers the replica that started this process, and exits when the replica does.
 
     `service` is the name in the cluster's genesis, and `version` is the highest version that `execute` implements.
+    `upgrade` is called like `execute` when the cluster switches to another version, and for timers whose names begin with `upgrade/`.
     From now on, standard output goes to standard error, and standard input is empty.
     """
     # A KeyboardInterrupt would become the refusal of whichever call is running, on this replica only.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     replica = Replica()
     stored = Stored(replica.ask)
-    replica.send({"hello": {"protocol": PROTOCOL, "service": service, "version": version, "build": build_digest()}})
+    hello = {"protocol": PROTOCOL, "service": service, "version": version, "build": build_digest()}
+    replica.send({"hello": hello | ({"upgrade": True} if upgrade else {})})
+    execute = with_upgrade(execute, upgrade)
     while True:
         message = replica.receive()
         read = "read" in message
+        if not read and "execute" not in message:
+            sys.exit(f"expected execute or read from the replica, not {list(message)}")
         request = message["read" if read else "execute"]
         replica.send({"done": run_calls(stored, execute, request, read=read)})
 

@@ -33,6 +33,10 @@ class Refused(Exception):
     """Raise `Refused("reason")` to undo the call's writes and give the client the reason."""
 
 
+class Failed(Exception):
+    """Tells a test or a client that a call had no effect because of a defect in the program, such as an exception."""
+
+
 class Interrupted(BaseException):
     """Ends a dry run that needs the replica. Its argument is the key that is not cached, or None for a range."""
 

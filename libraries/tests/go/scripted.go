@@ -21,7 +21,11 @@ var (
 )
 
 func main() {
-	pbft.Serve(pbft.Service{Name: "scripted", Version: 2, Execute: execute, Prefetch: prefetch})
+	pbft.Serve(pbft.Service{Name: "scripted", Version: 2, Execute: execute, Prefetch: prefetch, Upgrade: upgrade})
+}
+
+func upgrade(_ *pbft.State, call *pbft.Call) (string, error) {
+	return "upgraded " + call.Operation, nil
 }
 
 func execute(state *pbft.State, call *pbft.Call) (string, error) {
@@ -80,6 +84,15 @@ func run(state *pbft.State, call *pbft.Call, words []string) (string, error) {
 		}
 	case "call":
 		return fmt.Sprint(call.Client, " ", call.Version), nil
+	case "caller":
+		return strings.Join(append([]string{call.Account, call.User, call.Timer}, call.Accounts()...), "|"), nil
+	case "emit":
+		call.Emit(words[1], words[2])
+	case "schedule":
+		time, _ := strconv.ParseUint(words[2], 10, 64)
+		call.Schedule(words[1], time, words[3])
+	case "cancel":
+		call.Cancel(words[1])
 	case "time":
 		return fmt.Sprint(call.Time()), nil
 	case "print":

@@ -1,6 +1,7 @@
 //! The options that set a new cluster's versions and quota.
 
 use crate::ceremony::codes::USAGE;
+use pbft_crypto::Digest;
 use pbft_message::{Genesis, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_os::{CodedError, ExitCode};
 use pbft_services::kv::{NEWEST_STORE_VERSION, is_store};
@@ -16,6 +17,8 @@ pub struct ServiceOptions {
     pub quota_bytes: Option<u64>,
     /// The version of the protocol, or `None` for the newest.
     pub protocol_version: Option<u16>,
+    /// The digest of the state from which a program starts, and the version of the service whose form that has.
+    pub first_state: Option<(Digest, u32)>,
 }
 
 /// A quota was given for a service that has none.
@@ -35,7 +38,7 @@ impl CodedError for UnusedQuota {
 impl ServiceOptions {
     /// The defaults, apart from the protocol version.
     pub const fn with_protocol(protocol_version: Option<u16>) -> Self {
-        Self { quota_bytes: None, protocol_version }
+        Self { quota_bytes: None, protocol_version, first_state: None }
     }
 
     /// Writes the settings into the genesis of a new cluster. A successor keeps the versions that its state needs.
@@ -50,10 +53,12 @@ impl ServiceOptions {
         if is_store(genesis) {
             genesis.set_service_settings(ServiceSettings { version, quota_bytes });
         } else if genesis.service.program {
-            genesis.set_service_settings(ServiceSettings { quota_bytes, ..present });
+            let version = self.first_state.map_or(present.version, |(_, version)| version);
+            genesis.set_service_settings(ServiceSettings { version, quota_bytes });
         } else if self.quota_bytes.is_some() {
             return Err(UnusedQuota { service: genesis.service.name.clone() });
         }
+        genesis.service.first_state = self.first_state.map(|(digest, _)| digest).or(genesis.service.first_state);
         genesis.set_protocol_version(self.protocol_version.unwrap_or(protocol));
         Ok(())
     }

@@ -153,6 +153,9 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     if service.program {
         lines.push(format!("Its service is the program {:?}, which decides what each client may do.", service.name));
         lines.push(format!("The service has {store}. {protocol}"));
+        if let Some(digest) = service.first_state.take().filter(|_| genesis.initial_state().is_none()) {
+            lines.push(format!("It starts from the state with the digest {digest}: compare that with pbft service digest FILE."));
+        }
         // These are said, so only other settings count as differences below.
         service = ServiceParameters { name: ServiceParameters::default().name, program: false, ..service };
         (service.first_version, service.first_quota_bytes) = (None, None);

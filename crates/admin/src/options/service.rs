@@ -18,7 +18,7 @@ pub struct ServiceArguments {
 
 impl From<ServiceArguments> for ServiceOptions {
     fn from(ServiceArguments { quota_bytes, protocol_version }: ServiceArguments) -> Self {
-        Self { quota_bytes, protocol_version }
+        Self { quota_bytes, protocol_version, first_state: None }
     }
 }
 

@@ -7,6 +7,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_client::Answer;
 use pbft_client::command::client_home::Cluster;
 use pbft_kv::store_access::require_no_operator;
+use pbft_message::call::FAILED;
+use pbft_message::round::is_failure;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{Format, print_stderr, print_text};
@@ -52,7 +54,7 @@ pub struct Call {
 #[derive(Serialize)]
 struct Output {
     ok: bool,
-    /// `result`, `result_base64` or `refused`.
+    /// `result`, `result_base64`, or `refused` and perhaps `failed`.
     #[serde(flatten)]
     fields: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,7 +76,7 @@ impl Call {
         let code = match &output.answer {
             Answer::Done(_) => ExitCode::Yes,
             Answer::Refused(reason) => {
-                print_stderr(&format!("pbft: refused: {}", escape(reason)));
+                print_stderr(&refusal_line(reason));
                 ExitCode::CallRefused
             }
         };
@@ -138,6 +140,14 @@ impl Output {
             Answer::Refused(reason) => Some(json!({ "code": CALL_REFUSED, "message": reason })),
         };
         Self { ok: error.is_none(), fields: answer_json(&answer), error, position, answer }
+    }
+}
+
+fn refusal_line(reason: &str) -> String {
+    match reason {
+        FAILED => format!("pbft: failed: {reason}; the replicas have logged its exception as call_failed"),
+        _ if is_failure(reason) => format!("pbft: failed: {reason}; pbft doctor shows what each replica reported"),
+        _ => format!("pbft: refused: {}", escape(reason)),
     }
 }
 

@@ -5,6 +5,7 @@ pub mod audit;
 pub mod backup;
 pub mod call;
 mod call_text;
+pub mod calls;
 pub mod ceremony;
 pub mod change;
 pub mod client;

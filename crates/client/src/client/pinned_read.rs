@@ -13,7 +13,6 @@ const ATTEMPTS: usize = 3;
 impl Client {
     /// The result of a program's read, or `None` if it must be ordered.
     pub(super) async fn read_pinned(&self, operation: &[u8]) -> Result<Option<Blob>, ClientError> {
-        let Ok(operation) = str::from_utf8(operation) else { return Ok(None) };
         if !self.chain().head().amended().allows_rounds()
             || (PinnedRead { revision: 0, operation }).encode().len() > MAX_FETCH_BYTES
         {
@@ -39,6 +38,6 @@ impl Client {
         if let Some((_, revision)) = self.try_read_lasting(REVISION_READ, |_, _| true).await {
             return Ok(Some(revision));
         }
-        Ok(codec::decode(&self.operation(REVISION_READ).await?.result).ok())
+        Ok(codec::decode::<(u64, u32)>(&self.operation(REVISION_READ).await?.result).ok().map(|(revision, _)| revision))
     }
 }

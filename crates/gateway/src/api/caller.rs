@@ -2,8 +2,11 @@
 
 use super::Api;
 use crate::errors::gateway_error;
+use crate::identity::Identity;
+use crate::tls::Holder;
 use hyper::HeaderMap;
 use pbft_kv::{Place, Store};
+use pbft_services::kv::Login;
 use std::sync::{Arc, Mutex};
 use tonic::{Code, Status};
 
@@ -13,10 +16,14 @@ impl Api {
         self.with_store(self.store.withholding_values())
     }
 
-    /// The calls of the user that a request's headers or its connection's certificate name. `of_connection` serves a caller that
-    /// has no valid login.
-    pub fn for_caller(&self, of_connection: &Arc<Self>, headers: &HeaderMap, common_name: Option<&String>) -> Arc<Self> {
-        let Some(login) = self.common.logins.identify(headers, common_name) else { return of_connection.clone() };
+    /// The user that a request's headers or its connection's certificate name.
+    pub fn login_of(&self, headers: &HeaderMap, identity: Option<&Identity>) -> Option<Login> {
+        self.common.logins.identify(headers, identity.and_then(Identity::holder).and_then(Holder::user))
+    }
+
+    /// The calls of a user. `of_connection` serves a caller that has no valid login.
+    pub fn for_caller(&self, of_connection: &Arc<Self>, login: Option<Login>) -> Arc<Self> {
+        let Some(login) = login else { return of_connection.clone() };
         // A bad token names no user. The replicas ignore it while authentication is disabled.
         let store = if login.user.is_empty() { &of_connection.store } else { &self.store };
         Arc::new(self.with_store(store.with_login(login)))

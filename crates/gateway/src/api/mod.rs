@@ -208,7 +208,11 @@ impl Api {
     /// Waits for the turn to read all keys of the caller. Returns the permit, and those keys.
     pub async fn begin_scan(&self) -> Result<(SemaphorePermit<'_>, KeySet), Status> {
         let readable = self.readable_keys().await?;
-        Ok((turn(&self.common.scans).await?, readable))
+        Ok((self.turn_to_scan().await?, readable))
+    }
+
+    pub async fn turn_to_scan(&self) -> Result<SemaphorePermit<'_>, Status> {
+        turn(&self.common.scans).await
     }
 
     async fn readable_keys(&self) -> Result<KeySet, Status> {

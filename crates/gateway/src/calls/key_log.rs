@@ -67,6 +67,11 @@ pub struct KeyLog {
 }
 
 impl KeyLog {
+    /// Whether the directory has keys, or cannot be searched for them.
+    pub fn may_exist(directory: &Path) -> bool {
+        [CURRENT, PREVIOUS].iter().any(|name| directory.join(name).try_exists().unwrap_or(true))
+    }
+
     pub fn open(directory: &Path, capacity: usize) -> Result<Self, KeyLogError> {
         create_directory(directory)?;
         let lock = open_file(directory, LOCK)?;

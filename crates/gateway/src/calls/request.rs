@@ -4,10 +4,11 @@ use crate::errors::gateway_error;
 use crate::transport::malformed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_client::Answer;
+use pbft_client::{Answer, Receipt};
+use pbft_message::round::is_failure;
 use pbft_text::decode_text;
 use serde::{Deserialize, Deserializer};
-use serde_json::json;
+use serde_json::{Map, Value};
 use tonic::{Code, Status};
 
 /// The body of a call. An unknown, repeated or null field is an error, because a misread `read` would let the call write.
@@ -19,6 +20,7 @@ pub struct CallRequest {
     #[serde(deserialize_with = "string")]
     operation_base64: Option<String>,
     pub read: bool,
+    pub receipt: bool,
 }
 
 impl CallRequest {
@@ -46,15 +48,37 @@ fn string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, 
     String::deserialize(deserializer).map(Some)
 }
 
-pub fn encode_answer(answer: &Answer) -> Vec<u8> {
-    let document = match answer {
-        Answer::Refused(reason) => json!({ "ok": false, "refused": reason }),
-        Answer::Done(result) => match str::from_utf8(result) {
-            Ok(text) => json!({ "ok": true, "result": text }),
-            Err(_) => json!({ "ok": true, "result_base64": BASE64.encode(&**result) }),
-        },
-    };
-    document.to_string().into_bytes()
+/// The body of a response.
+pub struct AnswerBody(Map<String, Value>);
+
+impl AnswerBody {
+    pub fn of(answer: &Answer) -> Self {
+        let body = Self(Map::new()).with("ok", matches!(answer, Answer::Done(_)));
+        match answer {
+            Answer::Refused(reason) if is_failure(reason) => body.with("refused", &**reason).with("failed", true),
+            Answer::Refused(reason) => body.with("refused", &**reason),
+            Answer::Done(result) => match str::from_utf8(result) {
+                Ok(text) => body.with("result", text),
+                Err(_) => body.with("result_base64", BASE64.encode(&**result)),
+            },
+        }
+    }
+
+    pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.0.insert(name.to_owned(), value.into());
+        self
+    }
+
+    pub fn with_receipt(self, receipt: Option<&Receipt>) -> Self {
+        match receipt {
+            Some(receipt) => self.with("receipt", receipt.to_text()),
+            None => self,
+        }
+    }
+
+    pub fn encode(self) -> Vec<u8> {
+        Value::Object(self.0).to_string().into_bytes()
+    }
 }
 
 fn invalid(problem: impl std::fmt::Display) -> Status {

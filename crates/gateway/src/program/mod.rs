@@ -44,7 +44,8 @@ pub struct Arguments {
 /// can use it acts as the client in --home, until `etcdctl auth enable` makes its account require users.
 /// Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
 ///
-/// If the cluster's service is not the key-value store, the gateway serves its calls instead, as JSON at POST /v1/call.
+/// If the cluster's service is not the key-value store, the gateway serves its calls instead, as JSON at POST /v1/call. A program
+/// also has its feed of calls at GET /v1/calls, and its state at GET /v1/state.
 ///
 /// Outside test networks, it takes those calls only from callers with a client certificate, or on a Unix socket that keeps other
 /// users out. It opens sealed values only for such callers, and for those with a login.

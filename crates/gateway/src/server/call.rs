@@ -9,18 +9,19 @@ use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
 use crate::methods::{KV, Kind, LEASE, Method};
 use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
-    Body, Encoded, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, spooled_response,
-    unary_response,
+    Body, Encoded, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, StreamResponse, error_response,
+    spooled_response, unary_response,
 };
 use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use pbft_kv::Place;
+use pbft_services::kv::Login;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
@@ -47,6 +48,13 @@ pub struct Shared {
     pub small_response_budget: Arc<SendBudget>,
     pub stream_budget: Arc<SendBudget>,
     pub stopping: CancellationToken,
+}
+
+impl Shared {
+    /// The calls of a connection's caller.
+    pub fn api_for(&self, identity: Option<&Identity>, login: Option<Login>) -> Arc<Api> {
+        self.api.for_caller(if identity.is_some() { &self.api } else { &self.anonymous }, login)
+    }
 }
 
 /// A client's connection.
@@ -176,9 +184,9 @@ impl Call {
     where
         F: Future<Output = Result<(), Status>> + Send + 'static,
     {
-        let permits = if self.method.service == LEASE { &self.shared.keep_alive_streams } else { &self.shared.other_streams };
-        let Ok(permit) = permits.clone().try_acquire_owned() else {
-            return self.fail(&EtcdError::TooManyRequests.into()).await;
+        let permit = match self.stream_permit() {
+            Ok(permit) => permit,
+            Err(status) => return self.fail(&status).await,
         };
         let delays_headers = match self.encoding {
             Encoding::Grpc => false,
@@ -187,6 +195,30 @@ impl Call {
                 Err(status) => return self.fail(&status).await,
             },
         };
+        let response = self.spawn(permit, handler);
+        if delays_headers { response.with_status().await } else { response.at_once() }
+    }
+
+    /// Like [`stream`](Self::stream), for a `GET` whose response is text of this type.
+    pub async fn text_stream<F>(self, content_type: &'static str, handler: impl FnOnce(Outbound) -> F) -> Response<Body>
+    where
+        F: Future<Output = Result<(), Status>> + Send + 'static,
+    {
+        match self.stream_permit() {
+            Ok(permit) => self.spawn(permit, |_, outbound| handler(outbound)).of_text(content_type).await,
+            Err(status) => self.fail(&status).await,
+        }
+    }
+
+    fn stream_permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let permits = if self.method.service == LEASE { &self.shared.keep_alive_streams } else { &self.shared.other_streams };
+        permits.clone().try_acquire_owned().map_err(|_| EtcdError::TooManyRequests.into())
+    }
+
+    fn spawn<F>(self, permit: OwnedSemaphorePermit, handler: impl FnOnce(Inbound, Outbound) -> F) -> StreamResponse
+    where
+        F: Future<Output = Result<(), Status>> + Send + 'static,
+    {
         // Streamed ranges must not use up the watchers' memory.
         let budget = Arc::clone(if self.method.service == KV { &self.shared.response_budget } else { &self.shared.stream_budget });
         let Self { record, encoding, inbound, requires_leader, connection, shared, .. } = self;
@@ -204,7 +236,7 @@ impl Call {
             record.finish(result.as_ref().map_or_else(Status::code, |()| Code::Ok));
             outbound.finish(result).await;
         });
-        if delays_headers { response.with_status().await } else { response.at_once() }
+        response
     }
 
     /// Answers with an error.

@@ -38,7 +38,7 @@ pub async fn respond(method: &Method, uri: &Uri, shared: &Shared) -> Response<Bo
         // Clients compare etcd's text.
         (path, _) if path.starts_with("/v3") => page_response(StatusCode::NOT_FOUND, TEXT, "Not Found\n"),
         _ if !shared.api.is_store() => {
-            page_response(StatusCode::NOT_FOUND, TEXT, "not found: try /health, /metrics or POST /v1/call\n")
+            page_response(StatusCode::NOT_FOUND, TEXT, "not found: try /health, /metrics, /v1/calls, /v1/state or POST /v1/call\n")
         }
         _ => page_response(StatusCode::NOT_FOUND, TEXT, "not found: try /version, /health, /metrics or POST /v3/kv/range\n"),
     }

@@ -5,16 +5,17 @@ use super::call::{Call, Connection, Shared};
 use super::listener::Site;
 use super::{browser, health, pages};
 use crate::api::Api;
+use crate::calls::{CallStream, FeedQuery, send_state};
 use crate::errors::gateway_error;
 use crate::identity::Identity;
 use crate::locks::Locks;
-use crate::methods::{self, AUTH, CALLS, CLUSTER, ELECTION, HEALTH, KV, LEASE, LOCK, MAINTENANCE, OTHER, WATCH};
+use crate::methods::{self, AUTH, CALLS, CLUSTER, ELECTION, HEALTH, KV, Kind, LEASE, LOCK, MAINTENANCE, OTHER, WATCH};
 use crate::proto::EmptyRequest;
-use crate::tls::Holder;
 use crate::transport::{Body, Encoding};
 use crate::{snapshot, watch};
 use hyper::body::Incoming;
-use hyper::{Method, Request, Response};
+use hyper::{Request, Response, StatusCode};
+use pbft_services::kv::Login;
 use std::sync::Arc;
 use tonic::{Code, Status};
 
@@ -38,21 +39,21 @@ pub async fn respond(
         drop(body);
         return Box::pin(pages::respond(&head.method, &head.uri, &shared)).await;
     };
-    if request.method() != Method::POST {
-        return pages::method_not_allowed("POST");
-    }
-    if method.service == CALLS {
-        return Box::pin(respond_to_call(method, request, connection, shared)).await;
+    let verb = if method.service == CALLS && method.kind == Kind::ServerStream { "GET" } else { "POST" };
+    if request.method() != verb {
+        return pages::method_not_allowed(verb);
     }
     let identity = connection.identity.get();
+    let login = shared.api.login_of(request.headers(), identity);
+    if method.service == CALLS {
+        return Box::pin(respond_to_calls(method, request, login, connection, shared)).await;
+    }
     if method.service != HEALTH
         && let Err(status) = check_store(shared.as_ref(), identity)
     {
         return Call::new(method, request, connection, shared).fail(&status).await;
     }
-    let base = if identity.is_some() { &shared.api } else { &shared.anonymous };
-    let user = identity.and_then(Identity::holder).and_then(Holder::user);
-    let mut api = shared.api.for_caller(base, request.headers(), user);
+    let mut api = shared.api_for(identity, login);
     api.store().record_call(&connection.place);
     // Only these calls do bulk work. The others share one place, which saves a copy of the store.
     if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange" | "Compact") | (LEASE, "LeaseRevoke")) {
@@ -93,18 +94,53 @@ pub async fn respond(
     }
 }
 
-async fn respond_to_call(
+async fn respond_to_calls(
     method: &'static methods::Method,
     request: Request<Incoming>,
+    login: Option<Login>,
     connection: Arc<Connection>,
     shared: Arc<Shared>,
 ) -> Response<Body> {
-    let admission = shared.calls.admit(&request, connection.identity.get());
-    let call = Call::new(method, request, connection, shared.clone());
-    match admission {
-        Ok(key) => call.with_whole_body(|body| shared.calls.answer(body, key)).await,
-        Err(status) => call.fail(&status).await,
+    let identity = connection.identity.get();
+    if method.kind == Kind::Write {
+        let admission = shared.calls.admit(&request, identity, login);
+        let call = Call::new(method, request, connection, shared.clone());
+        return match admission {
+            Ok(caller) => call.with_whole_body(|body| shared.calls.answer(body, caller)).await,
+            Err(status) => call.fail(&status).await,
+        };
     }
+    let access = check_program(&shared, identity);
+    let query = FeedQuery::of(&request);
+    let has_query = request.uri().query().is_some();
+    let api = shared.api_for(identity, login.clone());
+    let call = Call::new(method, request, connection, shared.clone());
+    if let Err(status) = access {
+        return call.fail(&status).await;
+    }
+    let opened = match (method.name, query) {
+        ("State", _) if has_query => Err(gateway_error(Code::InvalidArgument, "the state takes no query string")),
+        ("State", _) => return call.text_stream("application/jsonl", |outbound| send_state(api, outbound)).await,
+        (_, Err(status)) => Err(status),
+        (_, Ok(query)) => CallStream::open(api, shared.hub.clone(), login, query).await,
+    };
+    match opened {
+        Ok(stream) => call.text_stream("text/event-stream", |outbound| stream.serve(outbound)).await,
+        Err(status) => {
+            let mut response = call.fail(&status).await;
+            if status.code() == Code::OutOfRange {
+                *response.status_mut() = StatusCode::GONE;
+            }
+            response
+        }
+    }
+}
+
+fn check_program(shared: &Shared, caller: Option<&Identity>) -> Result<(), Status> {
+    if !shared.api.is_program() {
+        return Err(gateway_error(Code::Unimplemented, "only a service program has a feed of calls and a state of JSON lines"));
+    }
+    shared.calls.check_caller(caller)
 }
 
 async fn respond_to_maintenance(name: &str, call: Call, api: &Arc<Api>) -> Response<Body> {

@@ -15,6 +15,6 @@ mod splitter;
 pub use encoding::{Encoding, RequestMessage, ResponseMessage, malformed};
 pub use gathering::Gathering;
 pub use inbound::Inbound;
-pub use outbound::{Body, Encoded, Outbound, error_response, page_response, spooled_response, unary_response};
+pub use outbound::{Body, Encoded, Outbound, StreamResponse, error_response, page_response, spooled_response, unary_response};
 pub use range_spool::RangeSpool;
 pub use send_budget::SendBudget;

@@ -9,12 +9,11 @@ use crate::mutex::lock;
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, poll_fn};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Empty, Full, StreamBody};
+use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
+use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use prometheus_client::metrics::counter::Counter;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -28,8 +27,8 @@ use tonic::{Code, Status};
 /// The size of a message that others may join in a stream's queue, and of all those together.
 const MAX_JOINED_BYTES: usize = SMALL_MESSAGE_BYTES / 2;
 
-/// The body of every response.
-pub type Body = UnsyncBoxBody<Bytes, Infallible>;
+/// The body of every response. An error cuts the response off.
+pub type Body = UnsyncBoxBody<Bytes, Status>;
 
 /// The encoded result of a unary call.
 pub enum Encoded {
@@ -39,7 +38,7 @@ pub enum Encoded {
 
 /// A response with a complete body.
 pub fn page_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
-    let mut response = response(content_type, Full::new(body.into()).boxed_unsync());
+    let mut response = response(content_type, whole(body.into()));
     *response.status_mut() = status;
     response
 }
@@ -51,7 +50,7 @@ pub fn unary_response(encoding: Encoding, message: Bytes) -> Response<Body> {
             let frames = [Frame::data(message), Frame::trailers(grpc_trailers(&Status::ok("")))];
             StreamBody::new(tokio_stream::iter(frames.map(Ok))).boxed_unsync()
         }
-        Encoding::Json => Full::new(message).boxed_unsync(),
+        Encoding::Json => whole(message),
     };
     response(encoding.content_type(), body)
 }
@@ -105,9 +104,13 @@ pub fn error_response(encoding: Encoding, status: &Status) -> Response<Body> {
     if encoding == Encoding::Json {
         return page_response(http_status(status.code()), encoding.content_type(), json_error(status));
     }
-    let mut response = response(encoding.content_type(), Empty::new().boxed_unsync());
+    let mut response = response(encoding.content_type(), Body::default());
     response.headers_mut().extend(grpc_trailers(status));
     response
+}
+
+fn whole(bytes: Bytes) -> Body {
+    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
 fn response(content_type: &'static str, body: Body) -> Response<Body> {
@@ -146,6 +149,20 @@ impl StreamResponse {
             }
             first => self.starting_with(first),
         }
+    }
+
+    /// Like [`with_status`](Self::with_status), for text of another type. A later failure cuts the response off, so that no client
+    /// takes a part for the whole.
+    pub async fn of_text(mut self, content_type: &'static str) -> Response<Body> {
+        let first = self.items.next().await;
+        if let Some(Err(status)) = &first {
+            return error_response(self.encoding, status);
+        }
+        let items = tokio_stream::iter(first).chain(self.items);
+        let frames = items.filter(|item| !item.as_ref().is_err_and(|status| status.code() == Code::Ok));
+        let mut response = response(content_type, StreamBody::new(frames.map(|item| item.map(Frame::data))).boxed_unsync());
+        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        response
     }
 
     fn starting_with(self, first: Option<Item>) -> Response<Body> {
@@ -218,6 +235,11 @@ impl Outbound {
         self.queue(message.encoded_len(), || self.encoding.encode_item(message)).await
     }
 
+    /// Sends bytes that are encoded already.
+    pub async fn send_bytes(&self, bytes: Vec<u8>) -> Result<(), Status> {
+        self.queue(bytes.len(), || Ok(bytes)).await
+    }
+
     /// Sends a message of about `size` bytes, which is built only once there is memory for it.
     pub async fn send_with<T: ResponseMessage>(&self, size: usize, build: impl FnOnce() -> T) -> Result<(), Status> {
         self.queue(size, || self.encoding.encode_item(&build())).await
@@ -286,6 +308,18 @@ mod tests {
         };
         let (_, lengths) = tokio::join!(sending, response.items.map(|item| item.unwrap().len()).collect::<Vec<_>>());
         assert_eq!(lengths, [8, 19, 9008, 11]);
+    }
+
+    #[tokio::test]
+    async fn text_that_fails_after_its_start_has_no_regular_end() {
+        for (result, expected) in [(Ok(()), Some(Bytes::from("line"))), (Err(client_gone()), None)] {
+            let budget = SendBudget::new(1 << 20, Counter::default());
+            let (outbound, response) = Outbound::open(Encoding::Json, budget, CancellationToken::new(), Counter::default());
+            outbound.send_bytes(b"line".to_vec()).await.unwrap();
+            let body = response.of_text("text/plain").await.into_body();
+            let ((), received) = tokio::join!(outbound.finish(result), body.collect());
+            assert_eq!(received.ok().map(|received| received.to_bytes()), expected);
+        }
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@ use super::hub::{Hub, Subscription};
 use super::registry::{Interest, Obstacle};
 use crate::api::{Api, outlast_outage};
 use crate::errors::EtcdError;
-use pbft_services::kv::{Event, KeyRange};
+use pbft_services::kv::{Event, Interval, KeyRange, RightsVersion};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -14,6 +14,8 @@ const ID: i64 = 0;
 /// The events of a range of keys.
 pub struct KeyWatch {
     subscription: Subscription,
+    /// The revision through which all events have been returned.
+    number: u64,
 }
 
 impl KeyWatch {
@@ -21,31 +23,53 @@ impl KeyWatch {
     pub async fn after(revision: u64, keys: KeyRange, api: &Api, hub: &Arc<Hub>) -> Result<Self, Status> {
         let rights = outlast_outage(|| api.rights()).await?;
         rights.check_read(&keys).map_err(EtcdError::from)?;
+        Ok(Self::checked(hub, api.store().watched((&keys).into()), revision, revision, rights.version))
+    }
+
+    /// Watches the revisions after `number` for a caller whose `rights` have been checked. The store has reached the revision `current`.
+    pub fn checked(hub: &Arc<Hub>, keys: Interval, number: u64, current: u64, rights: RightsVersion) -> Self {
         let mut subscription = hub.subscribe();
-        subscription.set_rights(rights.version);
-        subscription.add(ID, Interest { keys: (&keys).into(), wants_previous: false, start: revision.saturating_add(1) }, revision);
-        Ok(Self { subscription })
+        subscription.set_rights(rights);
+        subscription.add(ID, Interest { keys, wants_previous: false, start: number.saturating_add(1) }, current);
+        Self { subscription, number }
     }
 
     /// Waits for the next events. After a compaction or a change of rights it returns `None`, and the keys must be read again.
     pub async fn next(&mut self) -> Result<Option<Vec<Event>>, Status> {
+        match self.next_events().await {
+            Err(Obstacle::Failed(status)) => Err(status),
+            events => Ok(events.ok()),
+        }
+    }
+
+    /// Waits for the events of the next whole revisions. Cancelling the call loses nothing.
+    pub async fn next_events(&mut self) -> Result<Vec<Event>, Obstacle> {
         while !self.subscription.has_outdated_rights() {
-            let Some((_, missing)) = self.subscription.backlog(None).missing.pop() else {
+            let backlog = self.subscription.backlog(None);
+            let Some((_, missing)) = backlog.missing.last() else {
                 self.subscription.changed().await;
                 continue;
             };
-            let batch = match self.subscription.read(ID, &missing) {
-                Ok(batch) => batch,
+            let batch = match self.subscription.read(ID, missing) {
                 Err(Obstacle::Fetching) => continue,
-                Err(Obstacle::Compacted { .. } | Obstacle::RightsChanged) => break,
-                Err(Obstacle::Failed(status)) => return Err(status),
+                read => read?,
             };
             self.subscription.advance(ID, batch.end);
+            self.number = self.number.max(batch.end.saturating_sub(1));
             let events: Vec<Event> = batch.events().cloned().collect();
             if !events.is_empty() {
-                return Ok(Some(events));
+                return Ok(events);
             }
         }
-        Ok(None)
+        Err(Obstacle::RightsChanged)
+    }
+
+    /// The revision through which all events have been returned. It also rises with the revisions that have none of its events.
+    pub fn seen_through(&mut self) -> u64 {
+        let backlog = self.subscription.backlog(None);
+        if backlog.missing.is_empty() && !backlog.is_fetching && !self.subscription.has_outdated_rights() {
+            self.number = self.number.max(backlog.progress.revision);
+        }
+        self.number
     }
 }

@@ -22,4 +22,5 @@ mod watcher;
 
 pub use hub::Hub;
 pub use key_watch::KeyWatch;
+pub use registry::Obstacle;
 pub use stream::serve;

@@ -163,7 +163,8 @@ impl WatchStream {
             Ok(start) if start >= status.compacted => start.max(FIRST_CHANGE),
             _ => return self.cancel(id, status.compacted).await,
         };
-        self.subscription.add(id, Interest { keys: (&keys).into(), wants_previous: request.prev_kv, start }, status.revision);
+        let interest = Interest { keys: self.api.store().watched((&keys).into()), wants_previous: request.prev_kv, start };
+        self.subscription.add(id, interest, status.revision);
         let watcher = Watcher::new(&request, keys, start, &status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });

@@ -38,7 +38,7 @@ impl Store {
 
     /// Like [`feed`](Self::feed), for a caller that already knows this version of its [rights](Self::rights).
     pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
-        Feed { is_new: true, ..self.resume_feed(Selection::of([(Interval::prefix(""), true)]), revision, rights) }
+        Feed { is_new: true, ..self.resume_feed(Selection::of([(self.watched(Interval::prefix("")), true)]), revision, rights) }
     }
 
     /// Continues a watch of some keys. `revision` may be compacted, as long as they have lost no event.
@@ -95,7 +95,7 @@ impl Feed {
     /// Waits for the next revisions, and returns at least the events of some `ranges` in them. Replaced entries may be missing.
     #[doc(hidden)]
     pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
-        self.select(&Selection::of(ranges.iter().map(|keys| (keys.into(), false))));
+        self.select(&Selection::of(ranges.iter().map(|keys| (self.store.watched(keys.into()), false))));
         self.opened_step(Wait::ForRevision).await
     }
 

@@ -2,9 +2,12 @@
 
 use pbft_client::command::client_home::client_failure;
 use pbft_client::{Answer, Client};
+use pbft_gateway::EtcdClient;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::progress::Progress;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
 
 /// The error name under which refusals are counted.
 const REFUSED: &str = "CallRefused";
@@ -16,11 +19,19 @@ const MAX_REASON_CHARS: usize = 200;
 pub struct Calls {
     pub template: String,
     first_refusal: OnceLock<String>,
+    /// The next idempotency key. It starts at the time in nanoseconds, so that no run repeats the keys of another.
+    next_key: AtomicU64,
 }
 
 impl Calls {
-    pub const fn new(template: String) -> Self {
-        Self { template, first_refusal: OnceLock::new() }
+    pub fn new(template: String) -> Self {
+        let nanoseconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        Self { template, first_refusal: OnceLock::new(), next_key: AtomicU64::new(nanoseconds as u64) }
+    }
+
+    /// Sends a call over HTTP, with an idempotency key of its own.
+    pub async fn send_through(&self, gateway: &EtcdClient, operation: &str) -> Result<Answer, &'static str> {
+        gateway.call(operation, &format!("bench-{}", self.next_key.fetch_add(1, Ordering::Relaxed))).await
     }
 
     pub fn operation(&self, number: u64) -> Vec<u8> {
@@ -44,12 +55,16 @@ pub async fn set_up(clients: &[Client], operations: &[String], progress: &Progre
     for client in clients {
         for operation in operations {
             let answer = client.call(operation).await.map_err(|error| client_failure(client, &error))?;
-            if let Answer::Refused(reason) = answer {
-                progress.note(&format!("pbft: warning: --setup {operation:?} was refused: {reason:?}"));
-            }
+            note_refusal(operation, &answer, progress);
         }
     }
     Ok(())
+}
+
+pub fn note_refusal(operation: &str, answer: &Answer, progress: &Progress) {
+    if let Answer::Refused(reason) = answer {
+        progress.note(&format!("pbft: warning: --setup {operation:?} was refused: {reason:?}"));
+    }
 }
 
 #[cfg(test)]

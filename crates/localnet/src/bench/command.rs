@@ -81,7 +81,7 @@ pub struct Bench {
     service: String,
     /// The call to measure, for a service other than kv. Each {key} in it becomes a random number below --keys; --fill first sends
     /// it once with each number. Refused calls count as errors.
-    #[arg(long, value_name = "TEXT", conflicts_with_all = ["payload", "reads", "ops_per_request", "etcd", "floor", "wide_area"])]
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["payload", "reads", "ops_per_request", "floor", "wide_area"])]
     operation: Option<String>,
     /// A call that each client sends once, before all others. Repeatable.
     #[arg(long, value_name = "TEXT", requires = "operation")]
@@ -125,7 +125,7 @@ pub struct Bench {
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth"])]
     home: Vec<PathBuf>,
     /// Measure etcd or a gateway instead, through etcd's API without TLS. Repeat it to spread the clients over several members.
-    /// It writes the same keys as --home, after the same check.
+    /// It writes the same keys as --home, after the same check. With --operation, it sends calls to a gateway, each with an idempotency key.
     #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = EtcdClient::check_address)]
     #[arg(conflicts_with_all = ["home", "replicas", "service", "durability", "byzantine", "base_timeout", "ops_per_request"])]
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth", "sweep", "floor", "wide_area"])]
@@ -229,7 +229,7 @@ impl Bench {
         let times = Times { warmup: self.warmup, duration: self.duration };
         if !self.etcd.is_empty() {
             let (clients, workload) = (self.clients as usize, self.workload(self.in_flight.get()));
-            return EtcdReport::measure(&self.etcd, clients, &workload, times, progress).await.map(BenchResult::Etcd);
+            return EtcdReport::measure(&self.etcd, clients, &workload, &self.setup, times, progress).await.map(BenchResult::Etcd);
         }
         if let Some(file) = &self.plot {
             // Fail now rather than after minutes of measuring.

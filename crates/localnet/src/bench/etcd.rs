@@ -1,5 +1,6 @@
 //! Measures a server that speaks etcd's API, such as etcd or the gateway, with the benchmark's load generator.
 
+use super::calls::note_refusal;
 use super::existing_keys::check_existing_keys;
 use super::figures::rounded;
 use super::fill::Fill;
@@ -24,6 +25,8 @@ use std::time::Instant;
 pub struct EtcdReport {
     pub ok: bool,
     etcd: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    operation: Option<String>,
     clients: usize,
     in_flight: usize,
     payload_bytes: usize,
@@ -46,15 +49,25 @@ impl EtcdReport {
         urls: &[String],
         clients: usize,
         workload: &Workload,
+        setup: &[String],
         times: Times,
         progress: &Progress,
     ) -> Result<Self, Failure> {
         let mut submitters = Vec::new();
         for url in urls.iter().cycle().take(clients) {
             let client = EtcdClient::connect(url, REQUEST_TIMEOUT).await;
-            submitters.push(Submitter::Etcd(client.map_err(|error| Failure::io(format!("cannot connect to {url}: {error}")))?));
+            let client = client.map_err(|error| Failure::io(format!("cannot connect to {url}: {error}")))?;
+            for (calls, operation) in workload.calls.iter().cycle().zip(setup) {
+                let answer = calls.send_through(&client, operation).await;
+                note_refusal(
+                    operation,
+                    &answer.map_err(|error| Failure::io(format!("--setup failed at {url}: {error}")))?,
+                    progress,
+                );
+            }
+            submitters.push(Submitter::Etcd(client));
         }
-        if let Some(client) = submitters.first() {
+        if let Some(client) = submitters.first().filter(|_| workload.calls.is_none()) {
             check_existing_keys(client, workload).await?;
         }
         let fill = Fill::measure(&submitters, Format::COMMAND, workload, progress).await?;
@@ -70,6 +83,7 @@ impl EtcdReport {
         Ok(Self {
             ok: readings.operations > 0,
             etcd: urls.to_vec(),
+            operation: workload.calls.as_ref().map(|calls| calls.template.clone()),
             clients,
             in_flight: workload.in_flight,
             payload_bytes: workload.payload,
@@ -89,11 +103,16 @@ impl EtcdReport {
 
     pub fn show(&self) {
         let Self { clients, in_flight, payload_bytes, reads_percent, duration_s, .. } = self;
-        print_text(&format!(
-            "etcd's API at {}; {clients} x {in_flight} operations of {payload_bytes} bytes in flight, {reads_percent} % reads; \
-             {duration_s:.1} s",
-            self.etcd.join(", ")
-        ));
+        let urls = self.etcd.join(", ");
+        print_text(&match &self.operation {
+            Some(operation) => {
+                format!("the gateway at {urls}; {clients} x {in_flight} calls {operation:?} in flight; {duration_s:.1} s")
+            }
+            None => format!(
+                "etcd's API at {urls}; {clients} x {in_flight} operations of {payload_bytes} bytes in flight, {reads_percent} % reads; \
+                 {duration_s:.1} s"
+            ),
+        });
         let rows = [
             ["throughput".to_owned(), format!("{:.0} operations/s", self.throughput_ops_per_s)],
             ["latency, ms".to_owned(), percentiles(self.latency_ms)],

@@ -36,7 +36,13 @@ impl Submitter {
         let is_valid = match (self, first) {
             (Self::Etcd(etcd), Access::Put(key, value)) => return etcd.put(key, value).await,
             (Self::Etcd(etcd), Access::Get(key)) => Ok(etcd.get(key).await?),
-            (Self::Etcd(_), Access::Call(_)) => Ok(false),
+            (Self::Etcd(gateway), Access::Call(operation)) => {
+                let calls = source.calls.as_ref().ok_or(UNEXPECTED)?;
+                return calls
+                    .send_through(gateway, &String::from_utf8_lossy(&operation))
+                    .await
+                    .and_then(|answer| calls.check(&answer));
+            }
             (Self::Requests { client, .. } | Self::Operations(client), Access::Call(operation)) => {
                 let answer = client.call(operation).await.map_err(|error| error.name())?;
                 return source.calls.as_ref().map_or(Ok(()), |calls| calls.check(&answer));

@@ -2,18 +2,15 @@
 
 use crate::live_view::hub::Hub;
 use crate::live_view::now;
+use crate::log_follower::LogFollower;
 use pbft_client::Client;
 use pbft_message::{ReplicaId, View};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(80);
-/// Maximum number of bytes read from one log at a time.
-const MAX_READ: u64 = 256 << 10;
 /// A minute in microseconds.
 const MINUTE: u64 = 60_000_000;
 
@@ -28,15 +25,13 @@ struct Line {
 
 /// Publishes the view changes that are logged from now on. Never returns.
 pub async fn follow_logs(hub: &Hub, client: &Client, logs: impl Fn() -> Vec<(ReplicaId, PathBuf)>) {
-    let length = |path: &Path| path.metadata().map_or(0, |metadata| metadata.len());
-    let mut offsets: BTreeMap<PathBuf, u64> = logs().into_iter().map(|(_, path)| (path.clone(), length(&path))).collect();
+    let mut followers = BTreeMap::from_iter(logs().into_iter().map(|(_, path)| (path.clone(), LogFollower::at_end(path))));
     let mut entered = None;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let mut lines = Vec::new();
         for (id, path) in logs() {
-            let bytes = read_lines(&path, offsets.entry(path.clone()).or_default()).unwrap_or_default();
-            let parsed = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Line>(line).ok());
+            let parsed = followers.entry(path.clone()).or_insert_with(|| LogFollower::at_start(path)).read::<Line>().into_iter();
             lines.extend(parsed.map(|line| (recent_time(&line.timestamp, now()).unwrap_or_else(now), id, line)));
         }
         let epoch = client.chain().epoch(); // views start again in each epoch
@@ -60,17 +55,6 @@ pub async fn follow_logs(hub: &Hub, client: &Client, logs: impl Fn() -> Vec<(Rep
             }
         }
     }
-}
-
-/// Reads the complete lines after `offset`, and advances it.
-fn read_lines(path: &Path, offset: &mut u64) -> Option<Vec<u8>> {
-    let (mut file, mut bytes) = (File::open(path).ok()?, Vec::new());
-    file.seek(SeekFrom::Start(*offset)).ok()?;
-    let is_full = file.take(MAX_READ).read_to_end(&mut bytes).ok()? as u64 == MAX_READ;
-    let end = bytes.iter().rposition(|byte| *byte == b'\n').map(|last| last.saturating_add(1));
-    bytes.truncate(end.or(is_full.then_some(bytes.len()))?);
-    *offset = offset.saturating_add(bytes.len() as u64);
-    Some(bytes)
 }
 
 /// The time of an RFC 3339 timestamp from the last minute, which its seconds determine.

@@ -1,5 +1,6 @@
 //! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
+use super::program_output::ProgramLine;
 use crate::hints::sample_calls;
 use crate::{Cluster, ClusterStatus};
 use pbft_byzantine::Lie;
@@ -42,6 +43,8 @@ pub enum Event {
         /// The offence.
         kind: EvidenceKind,
     },
+    /// The service program has printed a line, has failed, or starts again.
+    Program(ProgramLine),
     /// The replicas' status, once a second.
     Status {
         /// One entry per replica.

@@ -5,6 +5,7 @@ mod events;
 mod lie;
 mod options;
 mod ports;
+mod program_output;
 mod restart;
 mod watch;
 
@@ -23,7 +24,8 @@ use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_byzantine::Lie;
 use pbft_gateway::program::bind as bind_gateway;
 use pbft_gateway::{Gateway, GatewayConfig};
-use pbft_message::{Chain, ROTATION_PROTOCOL, ReplicaId};
+use pbft_kv::state_file::FirstState;
+use pbft_message::{Chain, Genesis, ROTATION_PROTOCOL, ReplicaId, ServiceParameters};
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{Format, print_json, print_text};
@@ -31,6 +33,7 @@ use pbft_os::command::signals::exit_signal;
 use pbft_services::kv;
 use pbft_text::escape;
 use ports::consecutive_ports;
+use program_output::ProgramOutput;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -63,7 +66,7 @@ impl Devnet {
         }
     }
 
-    fn create(&self, home: &Path, replicas: u32) -> Result<Cluster, Failure> {
+    fn create(&self, home: &Path, replicas: u32, state: Option<&FirstState>) -> Result<Cluster, Failure> {
         // Check the ports before creating any files.
         let link = self.links.link().or_else(|| self.web.then(Link::default));
         let ports = if link.is_some() { replicas.saturating_mul(2) } else { replicas };
@@ -75,7 +78,11 @@ impl Devnet {
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
         let service = self.service.as_deref().unwrap_or(kv::NAME);
-        let options = ServiceOptions { quota_bytes: self.quota, protocol_version: None };
+        let options = ServiceOptions {
+            quota_bytes: self.quota,
+            protocol_version: None,
+            first_state: state.map(|state| (state.digest, state.version)),
+        };
         make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), service, options, tuning)
     }
 
@@ -87,21 +94,30 @@ impl Devnet {
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         let liars = liars(&self.byzantine, replicas)?;
+        let state = self.state.as_deref().map(|path| self.read_state(path)).transpose()?;
         let runtime = tokio::runtime::Runtime::new().map_err(Failure::io)?;
         runtime.block_on(async {
             let signalled = exit_signal()?;
             let bind = |address| bind_gateway(gateway_config(home, address), "--etcd", "run `pbft gateway` for such an address");
             let gateway = self.etcd.map(bind).transpose()?;
             let server = self.web.then(|| Server::bind(self.web_listen, "--web-listen", self.allow_unencrypted)).transpose()?;
-            let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
+            let mut cluster = existing.map_or_else(|| self.create(home, replicas, state.as_ref()), Ok)?;
             let socket = self.etcd.and_then(|address| bind_socket(home, address));
             let ended = tokio::select! {
-                failed = self.start_and_watch(&mut cluster, &liars, gateway, socket, server) => failed,
+                failed = self.start_and_watch(&mut cluster, &liars, state, gateway, socket, server) => failed,
                 code = signalled => Ok(code),
             };
             cluster.stop_all().await;
             ended
         })
+    }
+
+    /// Reads the first state, and checks it before any file is created.
+    fn read_state(&self, path: &Path) -> Result<FirstState, Failure> {
+        let mut genesis = Genesis::new("", ServiceParameters { name: String::new(), ..ServiceParameters::default() }, Vec::new());
+        genesis.service.first_quota_bytes = self.quota;
+        let state = FirstState::read(path, &genesis.service)?;
+        state.check_fits(&genesis).map(|()| state)
     }
 
     /// Starts the replicas, the gateway and the live view, and prints the status until it is cancelled. Returns only if they fail
@@ -110,12 +126,17 @@ impl Devnet {
         &self,
         cluster: &mut Cluster,
         liars: &BTreeMap<ReplicaId, Lie>,
+        state: Option<FirstState>,
         gateway: Option<Gateway>,
         socket: Option<Gateway>,
         server: Option<Server>,
     ) -> Result<ExitCode, Failure> {
         let collector = attach_collector(cluster, liars)?;
+        let output = ProgramOutput::from_now_on(cluster);
         let client = start_all(cluster, liars, START_TIMEOUT).await?;
+        if let Some(state) = state {
+            state.load(&client).await?;
+        }
         let control = Socket::bind(&collector.socket().with_file_name("control"), cluster)?;
         let (format, etcd, web) = (self.format.format, gateway.as_ref().map(Gateway::url), server.as_ref().map(Server::url));
         let socket_url = socket.as_ref().map(Gateway::url);
@@ -132,7 +153,7 @@ impl Devnet {
         }
         let cluster = RefCell::new(cluster);
         let testbed = Testbed::new(&cluster, client.clone(), collector, self.links.link().unwrap_or_default(), server.is_some())?;
-        tokio::join!(watch(&cluster, &client, &testbed, format), testbed.run(&control, server)).0
+        tokio::join!(watch(&cluster, &client, &testbed, output, format), testbed.run(&control, server)).0
     }
 }
 

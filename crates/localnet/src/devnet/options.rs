@@ -25,6 +25,7 @@ pub(super) const BASE_PORT: u16 = 7100;
 ///
 /// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
 /// Given the same --home again, it restarts that network with its keys, ports, settings and data.
+/// A service program's output and exceptions are printed once, and the program starts again when its file changes.
 #[derive(clap::Args)]
 #[command(after_help = after_help(), args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub struct Devnet {
@@ -40,6 +41,9 @@ pub struct Devnet {
     pub(super) clients: Option<u32>,
     #[arg(long, value_name = "NAME|COMMAND", help = format!("{} [default: kv]", pbft_node::built_in::choice_help()))]
     pub(super) service: Option<String>,
+    /// Start the program from this file of JSON lines, such as `pbft service export` writes.
+    #[arg(long, value_name = "FILE")]
+    pub(super) state: Option<PathBuf>,
     #[arg(long, value_name = "SIZE", value_parser = parse_quota, help = quota_help())]
     pub(super) quota: Option<u64>,
     /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.

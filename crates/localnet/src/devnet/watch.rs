@@ -1,7 +1,8 @@
-//! Prints what happens in a running devnet: exits, proven lies and the replicas' status.
+//! Prints what happens in a running devnet: exits, proven lies, a program's output and the replicas' status.
 
 use super::display::StatusDisplay;
 use super::events::{self, Event, Rates};
+use super::program_output::ProgramOutput;
 use crate::control::Testbed;
 use crate::{Cluster, ClusterStatus, QUERY_TIMEOUT};
 use pbft_admin::diagnosis::evidence::describe_kind;
@@ -15,12 +16,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Never returns.
 pub async fn watch(
     cluster: &RefCell<&mut Cluster>,
     client: &Client,
     testbed: &Testbed<'_, '_>,
+    mut output: ProgramOutput,
     format: Format,
 ) -> Result<ExitCode, Failure> {
     let mut display = StatusDisplay::new();
@@ -29,7 +32,15 @@ pub async fn watch(
     let mut known_evidence = 0;
     let mut announced = BTreeSet::new();
     loop {
-        interval.tick().await;
+        for said in output.read() {
+            match format {
+                Format::Json => print_json(&Event::Program(said)),
+                Format::Table => display.print(&said.to_string()),
+            }
+        }
+        if tokio::time::timeout(OUTPUT_INTERVAL, interval.tick()).await.is_err() {
+            continue;
+        }
         while let Some((replica, reason)) = cluster.borrow_mut().take_exited() {
             match format {
                 Format::Json => print_json(&Event::ReplicaExited { replica, reason }),

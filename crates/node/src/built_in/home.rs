@@ -60,7 +60,11 @@ fn create(
 
 fn command_of(home: &Home) -> ProgramCommand {
     let config = home.service();
-    program_command(&config, std::slice::from_ref(&home.path)).for_replica(&home.data(), config.memory_bytes)
+    program_command(&config, std::slice::from_ref(&home.path)).for_replica(
+        &home.data(),
+        config.memory_bytes,
+        home.genesis.test_network,
+    )
 }
 
 fn program_command(config: &ServiceConfig, homes: &[PathBuf]) -> ProgramCommand {

@@ -4,6 +4,7 @@
 
 pub mod failure;
 pub mod input;
+pub mod json_lines;
 pub mod output;
 pub mod progress;
 pub mod signals;

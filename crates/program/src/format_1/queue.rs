@@ -35,7 +35,7 @@ impl<'a> Queued<'a> {
 
 /// The calls as the program gets them.
 pub(crate) fn to_calls(queue: &[Queued<'_>]) -> Vec<Call> {
-    Call::list(queue.iter().map(|queued| (queued.client, queued.operation)))
+    Call::list(queue.iter().map(|queued| (Some(queued.client), Call::of(queued.operation))))
 }
 
 /// Splits off the first calls that can share a message: those of one kind, within the limits.

@@ -53,7 +53,7 @@ impl Session {
         time: Option<u64>,
     ) -> Result<Done, Fault> {
         let forget = std::mem::take(&mut self.must_forget);
-        let calls = Calls { version: self.version, time, forget, separate_writes: false, calls: to_calls(calls) };
+        let calls = Calls { version: self.version, time, forget, calls: to_calls(calls), ..Calls::default() };
         let process = self.process(&limits.name)?;
         if process.version < calls.version {
             return Err(ProgramError::TooOld { implemented: process.version, needed: calls.version }.into());

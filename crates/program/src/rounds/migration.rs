@@ -1,11 +1,10 @@
 //! Copies the entries of format 1 into the store, a bounded step with each batch. Calls wait in the queue meanwhile.
 
 use super::Executor;
-use super::outcome::Changes;
 use super::state::Migration;
 use crate::entries::Entries;
-use crate::limits::ENTRY_OVERHEAD_BYTES;
 use pbft_message::SequenceNumber;
+use pbft_services::kv::program::{Changes, entry_bytes};
 
 /// The bytes of one step, as the quota counts them.
 const STEP_BYTES: u64 = 1 << 20;
@@ -41,16 +40,14 @@ impl Executor {
                 next = Some(key);
                 return false;
             }
-            bytes = bytes.saturating_add(key.len().saturating_add(value.len()) as u64).saturating_add(ENTRY_OVERHEAD_BYTES);
+            bytes = bytes.saturating_add(entry_bytes(key.as_bytes(), value.len()));
             changes.push((key.into_bytes().into(), Some(value.into_bytes().into())));
             true
         });
         if let Err(error) = walked {
             self.failure = Some(error);
         }
-        self.store.commit_writes(self.store.plan_writes(&changes), None, None);
-        // No revision may be readable that has only a part of the state.
-        self.store.skip_revisions(0);
+        self.store.commit_without_history(self.store.plan_writes(&changes));
         next
     }
 }

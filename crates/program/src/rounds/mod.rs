@@ -1,5 +1,8 @@
 //! The replicated part of a program's service. It is a deterministic function of the log, and runs no program (R40).
 
+mod admission;
+mod caller;
+mod keys;
 mod migration;
 mod outcome;
 mod queue;
@@ -10,28 +13,30 @@ mod settle;
 mod sizing;
 mod snapshot;
 mod state;
+mod step;
+mod timers;
 
+pub(crate) use caller::Caller;
 pub(crate) use outcome::Outcome;
-pub(crate) use queue::Caller;
 pub(crate) use recent::{Recent, SMALL_OUTCOME_BYTES};
-pub(crate) use request::{Kind, as_call};
 pub(crate) use round::Round;
 pub(crate) use sizing::CallTime;
 pub(crate) use state::FORMAT;
+pub(crate) use step::{Kind, SentCall};
 
 use crate::format_1;
 use crate::lines::Call;
 use pbft_chunkmap::{ChunkStore, Error as StorageError};
-use pbft_crypto::Digest;
-use pbft_message::call::{BUSY, NOT_UTF8, REVISION_READ, refusal};
 use pbft_message::round::{Report, ReportBody};
-use pbft_message::{ClientId, Configuration, DEFAULT_QUOTA_BYTES, ReplicaId, Request, SequenceNumber, Timestamp, codec};
-use pbft_protocol::service::{Clock, ClockReading, ClockReports, Context, Finished, OnDisk, Quota, Service, Usage};
-use pbft_services::kv::{Invocation, KeyValueStore};
+use pbft_message::{ClientId, Configuration, DEFAULT_QUOTA_BYTES, ReplicaId, SequenceNumber, Timestamp};
+use pbft_protocol::service::{Clock, ClockReading, ClockReports, Context, Finished, OnDisk, Quota, Usage};
+use pbft_services::kv::KeyValueStore;
+use queue::Share;
 use request::QueuedRequest;
 use state::{Migration, State};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use step::{QueuedCall, Source};
 
 /// The refusal of the waiting calls of a client that has lost its access.
 const CANCELLED: &str = "the call was cancelled";
@@ -56,9 +61,11 @@ pub(crate) struct Executor {
 
 impl Executor {
     /// Starts with an empty store.
-    pub fn new(store: KeyValueStore, configuration: Arc<Configuration>) -> Self {
+    pub fn new(mut store: KeyValueStore, configuration: Arc<Configuration>) -> Self {
+        let missing_page = configuration.genesis().service.first_state;
+        store.set_loading(missing_page.is_some());
         Self {
-            state: State::default(),
+            state: State { missing_page, version: configuration.service_version(), ..State::default() },
             store,
             old: None,
             configuration,
@@ -110,32 +117,22 @@ impl Executor {
 
     /// The calls of the open round.
     pub fn calls_of(&self, round: &Round) -> Vec<Call> {
-        let requests = self.state.queue.requests_of(&round.shares);
-        Call::list(requests.flat_map(|(request, calls)| request.next_calls().take(calls).map(|(_, text)| (request.client, text))))
+        let requests = round.shares.iter().zip(self.state.queue.requests_of(&round.shares));
+        Call::list(requests.flat_map(|(share, (request, calls))| {
+            request.next_calls().take(calls).map(|call| {
+                let account = self.account_name(share.caller).map(str::to_owned);
+                let timer = call.timer().map(str::to_owned);
+                (request.client(), Call { account, user: call.user.clone(), timer, ..Call::of(&call.operation) })
+            })
+        }))
     }
 
     pub fn caller_of(&self, client: ClientId) -> Caller {
         self.store.account_of(client).map_or(Caller::Client(client), Caller::Account)
     }
 
-    /// Queues a request, unless it has no call.
-    pub fn queue(&mut self, request: &Request, digest: Digest) -> bool {
-        if request.operations.each().all(|operation| as_call(operation).is_none()) {
-            return false;
-        }
-        let caller = self.caller_of(request.client);
-        let mut queued = QueuedRequest::new(request, digest, self.configuration.amended().service.max_result_bytes);
-        queued.run_until_call(|operation, room| {
-            run_without_program(&mut self.store, &self.batch.context(request.client, room), operation)
-        });
-        queued.count_early_results();
-        if self.state.queue.has_room(caller, &queued) {
-            self.state.queue.push(caller, queued);
-        } else {
-            queued.refuse_rest(BUSY);
-            self.finished.push(queued.finish());
-        }
-        true
+    pub fn account_name(&self, caller: Caller) -> Option<&str> {
+        if let Caller::Account(account) = caller { Some(self.store.account_name(account)) } else { None }
     }
 
     /// Whether a request has no results in the client table yet. Those of a finished one get there at the end of the batch.
@@ -159,27 +156,64 @@ impl Executor {
         }
     }
 
+    /// A round with timers ends too, because a successor must not count the reports of the old replicas.
     pub fn cancel(&mut self, is_selected: &dyn Fn(ClientId) -> bool) {
         let queue = &self.state.queue;
-        self.state.open.take_if(|round| queue.requests_of(&round.shares).any(|(request, _)| is_selected(request.client)));
+        self.state
+            .open
+            .take_if(|round| queue.requests_of(&round.shares).any(|(request, _)| request.client().is_none_or(is_selected)));
         for mut request in self.state.queue.remove(is_selected) {
             request.refuse_rest(CANCELLED);
-            self.finished.push(request.finish());
+            self.finished.push(request);
         }
     }
 
     pub fn end_batch(&mut self, sequence: SequenceNumber, agreed_time: u64) -> Vec<Finished> {
         self.migrate(sequence);
-        if self.state.open.is_none() && !self.is_copying() {
+        if self.may_open() {
             self.open_next(agreed_time);
         }
         self.finished.take()
     }
 
+    const fn may_open(&self) -> bool {
+        self.state.open.is_none() && !self.is_copying() && self.state.missing_page.is_none()
+    }
+
+    /// The version of the service whose switch was the last to run.
+    pub const fn state_version(&self) -> u32 {
+        self.state.version
+    }
+
+    pub fn is_upgrade_due(&self) -> bool {
+        self.state.version < self.configuration.service_version()
+    }
+
+    /// Chooses the calls of the next round. The call of a switch comes before all others of its version.
+    fn select(&mut self) -> Option<(Kind, Vec<Share>)> {
+        self.state.queue.forget_idle();
+        if self.is_upgrade_due() {
+            let source = Source::Upgrade(upgrade_timer(self.state.version));
+            self.state.queue.remove_timers();
+            self.state.queue.push(Caller::Timers, QueuedRequest::of_cluster(vec![QueuedCall::of_cluster(source, String::new())]));
+            return Some((Kind::Execute, vec![Share { caller: Caller::Timers, calls: 1 }]));
+        }
+        let State { queue, timers, sizing, call_time, .. } = &mut self.state;
+        if !queue.has_timers() {
+            // Clients get the other half of a round.
+            let max_calls = if queue.others_wait(Caller::Timers) { sizing.max_calls.div_ceil(2) } else { sizing.max_calls };
+            let calls = timers.due(&self.store, queue.clock(), max_calls);
+            if !calls.is_empty() {
+                queue.push(Caller::Timers, QueuedRequest::of_cluster(calls));
+            }
+        }
+        queue.select(sizing.max_calls, call_time.0)
+    }
+
     fn open_next(&mut self, agreed_time: u64) {
+        let Some((kind, shares)) = self.select() else { return };
+        let is_upgrade = self.is_upgrade_due();
         let state = &mut self.state;
-        state.queue.forget_idle();
-        let Some((kind, shares)) = state.queue.select(state.sizing.max_calls, state.call_time.0) else { return };
         state.last_round = state.last_round.saturating_add(1);
         // A faulty primary can hold the agreed time back, but not the certified clock.
         state.time = state.time.max(agreed_time).max(state.queue.clock());
@@ -190,6 +224,8 @@ impl Executor {
             kind,
             limit_micros: state.call_time.limit(shares.iter().map(|share| share.calls).sum()),
             shares,
+            accounts: self.store.account_names(),
+            is_upgrade,
             tally: round::Tally::default(),
         });
     }
@@ -219,22 +255,19 @@ impl Executor {
     }
 }
 
-/// Runs an operation that is no call: a command of the store, or the read of its revision.
-pub(crate) fn run_without_program(store: &mut KeyValueStore, context: &Context, operation: &[u8]) -> Vec<u8> {
-    if operation == REVISION_READ {
-        codec::encode(&store.revision())
-    } else if Invocation::decode(operation).is_some() {
-        store.execute(context, operation)
-    } else {
-        refusal(NOT_UTF8)
-    }
+/// The name of the timer as which a program sees a switch. It has the earlier version, because a switch can skip some.
+pub(crate) fn upgrade_timer(earlier_version: u32) -> String {
+    format!("upgrade/from/{earlier_version}")
 }
 
 impl Clock for Executor {
     fn next_deadline(&self) -> Option<u64> {
         let of_migration = self.state.migration.as_ref().map(|_| 0);
         let of_queue = self.state.queue.next_deadline(self.state.call_time.0, self.state.open.is_some());
-        [of_migration, of_queue, self.store.next_deadline()].into_iter().flatten().min()
+        // The reports of an open round advance the clock anyway.
+        let of_upgrade = (self.may_open() && self.is_upgrade_due()).then_some(0);
+        let of_timers = self.state.timers.next_time().filter(|_| self.may_open() && !self.state.queue.has_timers());
+        [of_migration, of_queue, of_upgrade, of_timers, self.store.next_deadline()].into_iter().flatten().min()
     }
 
     fn advance_clock(&mut self, clock: u64, time: u64) {
@@ -275,7 +308,8 @@ struct FinishedRequests {
 }
 
 impl FinishedRequests {
-    fn push(&mut self, request: Finished) {
+    fn push(&mut self, request: QueuedRequest) {
+        let Some(request) = request.finish() else { return };
         self.ids.insert((request.client, request.timestamp));
         self.requests.push(request);
     }

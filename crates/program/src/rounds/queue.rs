@@ -1,6 +1,9 @@
 //! The requests that wait for rounds. Callers take turns, and one that has used much of the program's time lets the others go first.
 
-use super::request::{Kind, QueuedRequest};
+use super::caller::Caller;
+use super::keys::KeyId;
+use super::request::QueuedRequest;
+use super::step::Kind;
 use crate::lines::MAX_TEXT_BYTES;
 use pbft_message::{ClientId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -17,13 +20,6 @@ const REPAYMENT_FACTOR: u64 = 5;
 const MAX_DEBT_LIMITS: u64 = 4;
 /// Debtors wait this long after another caller's last result, because a caller that sends one call at a time will soon be back.
 const GRACE_MICROS: u64 = 1_000_000;
-
-/// The unit of fairness: an account, or a client that has none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Caller {
-    Account(u8),
-    Client(ClientId),
-}
 
 /// A round's share of one request. A caller's first share in a round is of its first request, and so on.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -43,7 +39,30 @@ pub(crate) struct Queue {
     clock: u64,
     /// The clock at the last result for a caller without debt.
     served_at: u64,
+    listed: Listed,
+}
+
+/// The ids and the idempotency keys of all queued requests.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Listed {
     ids: BTreeSet<(ClientId, Timestamp)>,
+    keys: BTreeSet<KeyId>,
+}
+
+impl Listed {
+    fn add(&mut self, request: &QueuedRequest) {
+        self.ids.extend(request.id());
+        self.keys.extend(request.keys());
+    }
+
+    fn remove(&mut self, request: &QueuedRequest) {
+        if let Some(id) = request.id() {
+            self.ids.remove(&id);
+        }
+        for key in request.keys() {
+            self.keys.remove(&key);
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -65,7 +84,24 @@ impl CallerQueue {
 
 impl Queue {
     pub fn contains(&self, client: ClientId, timestamp: Timestamp) -> bool {
-        self.ids.contains(&(client, timestamp))
+        self.listed.ids.contains(&(client, timestamp))
+    }
+
+    pub fn has_key(&self, key: KeyId) -> bool {
+        self.listed.keys.contains(&key)
+    }
+
+    pub fn has_timers(&self) -> bool {
+        self.callers.get(&Caller::Timers).is_some_and(|queue| !queue.requests.is_empty())
+    }
+
+    /// Removes the calls of timers. If some of them have run, their turn is over.
+    pub fn remove_timers(&mut self) {
+        let turn = self.begun.take_if(|begun| *begun == Caller::Timers).map(|_| self.next_turn());
+        if let Some(queue) = self.callers.get_mut(&Caller::Timers) {
+            queue.requests.clear();
+            queue.turn = turn.unwrap_or(queue.turn);
+        }
     }
 
     pub const fn clock(&self) -> u64 {
@@ -98,7 +134,7 @@ impl Queue {
         let queue = self.callers.entry(caller).or_insert_with(|| CallerQueue { turn, ..CallerQueue::default() });
         queue.bytes = queue.bytes.saturating_add(request.size());
         self.bytes = self.bytes.saturating_add(request.size());
-        self.ids.insert((request.client, request.timestamp));
+        self.listed.add(&request);
         queue.requests.push_back(request);
     }
 
@@ -125,7 +161,7 @@ impl Queue {
             self.served_at = self.clock;
         }
         self.bytes = self.bytes.saturating_sub(request.size());
-        self.ids.remove(&(request.client, request.timestamp));
+        self.listed.remove(&request);
         Some(request)
     }
 
@@ -133,14 +169,14 @@ impl Queue {
     pub fn remove(&mut self, is_selected: &dyn Fn(ClientId) -> bool) -> Vec<QueuedRequest> {
         let mut removed = Vec::new();
         for (caller, queue) in &mut self.callers {
-            if self.begun == Some(*caller) && queue.requests.front().is_some_and(|first| is_selected(first.client)) {
+            if self.begun == Some(*caller) && queue.requests.front().and_then(QueuedRequest::client).is_some_and(is_selected) {
                 self.begun = None;
             }
             for request in std::mem::take(&mut queue.requests) {
-                if is_selected(request.client) {
+                if request.client().is_some_and(is_selected) {
                     queue.bytes = queue.bytes.saturating_sub(request.size());
                     self.bytes = self.bytes.saturating_sub(request.size());
-                    self.ids.remove(&(request.client, request.timestamp));
+                    self.listed.remove(&request);
                     removed.push(request);
                 } else {
                     queue.requests.push_back(request);
@@ -163,9 +199,10 @@ impl Queue {
         queue.repaid_at = repaid_at.min(self.clock.saturating_add(max_debt(call_micros)));
     }
 
-    /// Forgets the callers that have neither requests nor debts.
+    /// Forgets the callers that have neither requests nor debts. The timers keep their turn, because they leave after each round.
     pub fn forget_idle(&mut self) {
-        self.callers.retain(|_, queue| !queue.requests.is_empty() || queue.repaid_at > self.clock);
+        self.callers
+            .retain(|caller, queue| *caller == Caller::Timers || !queue.requests.is_empty() || queue.repaid_at > self.clock);
     }
 
     /// The clock from which a waiting request may run that cannot run now, if there is one. Without an open round, none can.
@@ -189,11 +226,11 @@ impl Queue {
             let Some(request) = requests.next() else { continue };
             let before = count;
             let mut is_full = false;
-            for (next_kind, operation) in request.next_calls() {
-                if *kind.get_or_insert(next_kind) != next_kind {
+            for call in request.next_calls() {
+                if *kind.get_or_insert(call.kind) != call.kind {
                     break;
                 }
-                bytes = bytes.saturating_add(operation.len());
+                bytes = bytes.saturating_add(call.operation.len());
                 is_full = count >= max_calls || (bytes > MAX_TEXT_BYTES && count > 0);
                 if is_full {
                     break;

@@ -1,84 +1,94 @@
 //! A request that waits in the queue, with the results that it has so far.
 
+use super::keys::KeyId;
+use super::step::{QueuedCall, Step};
 use pbft_crypto::Digest;
-use pbft_message::call::{MIN_RESULT_BYTES, RESULT_TOO_LARGE, as_read_only, refusal};
-use pbft_message::{Blob, Blobs, ClientId, Request, Timestamp};
+use pbft_message::call::{MIN_RESULT_BYTES, RESULT_TOO_LARGE, refusal};
+use pbft_message::{Blob, Blobs, ClientId, Request, Timestamp, codec};
 use pbft_protocol::service::Finished;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
-/// The bytes that a request counts for in the queue, in addition to its operations.
+/// The bytes that a request, and each of its operations, counts for in the queue in addition to the encoded operations.
 const OVERHEAD_BYTES: usize = 256;
-
-/// The two kinds of call. A round has only one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Kind {
-    Execute,
-    Read,
-}
-
-/// The kind and the text of an operation that is for the program.
-pub(crate) fn as_call(operation: &[u8]) -> Option<(Kind, &str)> {
-    let (kind, bytes) = as_read_only(operation).map_or((Kind::Execute, operation), |rest| (Kind::Read, rest));
-    Some((kind, str::from_utf8(bytes).ok()?))
-}
+const STEP_OVERHEAD_BYTES: usize = 96;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct QueuedRequest {
-    pub client: ClientId,
-    pub timestamp: Timestamp,
-    digest: Digest,
-    operations: Blobs,
+    /// Its client, timestamp and digest, unless it holds the calls of timers.
+    sent: Option<(ClientId, Timestamp, Digest)>,
+    steps: Arc<[Step]>,
     results: Vec<Blob>,
     /// The bytes for results that are neither used nor reserved. Each operation has room reserved for [`RESULT_TOO_LARGE`], because a
     /// refusal that was cut off could pass for a success.
     spare_bytes: usize,
-    /// The bytes of the results from before its first call.
-    early_bytes: usize,
+    /// The bytes that it counts for in the queue.
+    size: usize,
     /// The time for which it has kept other requests from starting.
     pub held_micros: u64,
 }
 
 impl QueuedRequest {
-    pub fn new(request: &Request, digest: Digest, max_result_bytes: usize) -> Self {
-        // A copy does not keep the whole batch in memory.
-        let operations = Blobs::new(&Vec::from_iter(request.operations.each()));
-        let spare_bytes = max_result_bytes.saturating_sub(MIN_RESULT_BYTES.saturating_mul(operations.len()));
-        let Request { client, timestamp, .. } = *request;
-        Self { client, timestamp, digest, operations, results: Vec::new(), spare_bytes, early_bytes: 0, held_micros: 0 }
+    pub fn new(request: &Request, digest: Digest, steps: Vec<Step>, max_result_bytes: usize) -> Self {
+        let overhead = STEP_OVERHEAD_BYTES.saturating_mul(steps.len()).saturating_add(OVERHEAD_BYTES);
+        Self {
+            sent: Some((request.client, request.timestamp, digest)),
+            spare_bytes: max_result_bytes.saturating_sub(MIN_RESULT_BYTES.saturating_mul(steps.len())),
+            size: codec::encoded_size(&request.operations).saturating_add(overhead),
+            steps: steps.into(),
+            results: Vec::new(),
+            held_micros: 0,
+        }
     }
 
-    /// The bytes that it counts for in the queue.
-    pub fn size(&self) -> usize {
-        pbft_message::codec::encoded_size(&self.operations).saturating_add(self.early_bytes).saturating_add(OVERHEAD_BYTES)
+    /// A request that no client has sent. It takes none of the clients' room, and nobody gets its results.
+    pub fn of_cluster(calls: Vec<QueuedCall>) -> Self {
+        let steps = calls.into_iter().map(Step::Call).collect();
+        Self { sent: None, steps, results: Vec::new(), spare_bytes: u32::MAX as usize, size: 0, held_micros: 0 }
+    }
+
+    pub fn client(&self) -> Option<ClientId> {
+        self.sent.map(|(client, ..)| client)
+    }
+
+    pub fn id(&self) -> Option<(ClientId, Timestamp)> {
+        self.sent.map(|(client, timestamp, _)| (client, timestamp))
+    }
+
+    /// The idempotency keys of the calls that it runs.
+    pub fn keys(&self) -> impl Iterator<Item = KeyId> {
+        self.steps.iter().filter_map(|step| Some(step.as_call()?.key()?.id))
+    }
+
+    pub const fn size(&self) -> usize {
+        self.size
     }
 
     /// The number of operations without a result.
     pub fn remaining(&self) -> usize {
-        self.operations.len().saturating_sub(self.results.len())
+        self.steps.len().saturating_sub(self.results.len())
+    }
+
+    pub fn upcoming(&self) -> Upcoming {
+        Upcoming { steps: self.steps.clone(), position: self.results.len(), client: self.client(), room: self.room() }
     }
 
     /// The next operations, up to one that is no call.
-    pub fn next_calls(&self) -> impl Iterator<Item = (Kind, &str)> {
-        self.operations.each().skip(self.results.len()).map_while(as_call)
-    }
-
-    /// Gives the next operations their results, up to a call. `run` gets each with the room for its result.
-    pub fn run_until_call(&mut self, mut run: impl FnMut(&[u8], usize) -> Vec<u8>) {
-        let operations = self.operations.clone();
-        for operation in operations.each().skip(self.results.len()).take_while(|operation| as_call(operation).is_none()) {
-            self.push(run(operation, self.room()).into());
-        }
+    pub fn next_calls(&self) -> impl Iterator<Item = &QueuedCall> {
+        self.steps.iter().skip(self.results.len()).map_while(Step::as_call)
     }
 
     /// Counts the results so far towards its size. Later ones need not count, because only one request at a time gets them.
     pub fn count_early_results(&mut self) {
-        self.early_bytes = self.results.iter().map(|result| result.len().saturating_add(size_of::<u64>())).sum();
+        self.size = self.results.iter().fold(self.size, |size, result| size.saturating_add(result.len()));
     }
 
-    /// Whether these results of the next operations fit.
+    /// Whether these results of the next calls fit.
     pub fn fits(&self, results: &[Blob]) -> bool {
-        let take = |spare_bytes: usize, result: &Blob| spare_bytes.saturating_add(MIN_RESULT_BYTES).checked_sub(result.len());
-        results.iter().try_fold(self.spare_bytes, take).is_some()
+        let take = |spare_bytes: usize, (result, call): (&Blob, &QueuedCall)| {
+            spare_bytes.saturating_add(MIN_RESULT_BYTES).checked_sub(result.len().saturating_add(call.answer_overhead()))
+        };
+        results.iter().zip(self.next_calls()).try_fold(self.spare_bytes, take).is_some()
     }
 
     /// Adds the next result, or the refusal [`RESULT_TOO_LARGE`] if that does not fit.
@@ -96,11 +106,32 @@ impl QueuedRequest {
         }
     }
 
-    pub fn finish(self) -> Finished {
-        Finished { client: self.client, timestamp: self.timestamp, request: self.digest, results: Blobs::new(&self.results) }
+    pub fn finish(self) -> Option<Finished> {
+        let (client, timestamp, request) = self.sent?;
+        Some(Finished { client, timestamp, request, results: Blobs::new(&self.results) })
     }
 
     const fn room(&self) -> usize {
         self.spare_bytes.saturating_add(MIN_RESULT_BYTES)
+    }
+}
+
+/// The first operation of a request that has no result. It does not borrow the request, so the executor can change meanwhile.
+pub(crate) struct Upcoming {
+    steps: Arc<[Step]>,
+    position: usize,
+    pub client: Option<ClientId>,
+    /// The most bytes of its result.
+    pub room: usize,
+}
+
+impl Upcoming {
+    pub fn step(&self) -> Option<&Step> {
+        self.steps.get(self.position)
+    }
+
+    /// Whether it is its request's only operation.
+    pub fn is_alone(&self) -> bool {
+        self.steps.len() == 1
     }
 }

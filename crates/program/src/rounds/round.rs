@@ -3,7 +3,7 @@
 //! Any quorum has f + 1 correct replicas. If their program gives one outcome in time, they confirm it before a quorum can abandon it.
 
 use super::queue::Share;
-use super::request::Kind;
+use super::step::Kind;
 use pbft_crypto::Digest;
 use pbft_message::call::OUTCOMES_DIFFER;
 use pbft_message::round::{Failure, Part, ReportBody};
@@ -19,6 +19,10 @@ pub(crate) struct Round {
     pub time: u64,
     pub kind: Kind,
     pub shares: Vec<Share>,
+    /// The names of the accounts when it was opened. The policy may change before a replica runs it.
+    pub accounts: Vec<String>,
+    /// Whether its only call is that of a switch to another version.
+    pub is_upgrade: bool,
     pub limit_micros: u64,
     pub tally: Tally,
 }
@@ -57,7 +61,7 @@ pub(crate) enum Decision {
 pub(crate) enum Effect {
     /// All calls have their results, and the state has all of the program's writes.
     Whole,
-    /// The writes of a call were refused, so only this many calls have results. The others may have seen those writes.
+    /// A call's writes were refused or its timer was withdrawn, so only this many calls have results. The others may have seen those writes.
     Partial(usize),
     /// The outcome passed a limit, and had no effect.
     OverLimit,

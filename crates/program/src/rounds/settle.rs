@@ -1,17 +1,33 @@
 //! Ends a round: it applies the outcome or refuses the call, and draws the consequences for the next rounds.
 
-use super::outcome::{Changes, Outcome};
-use super::queue::{Caller, Share};
+use super::Executor;
+use super::caller::Caller;
+use super::outcome::{CallOutcome, Outcome};
+use super::queue::Share;
+use super::request::{QueuedRequest, Upcoming};
 use super::round::{Decision, Effect, Round};
-use super::{Executor, run_without_program};
-use crate::limits::{ENTRY_OVERHEAD_BYTES, OVER_QUOTA};
+use super::step::{Kind, QueuedCall, Source, Step};
+use super::timers::is_withdrawn;
+use crate::limits::OVER_QUOTA;
 use pbft_message::call::{BUSY, OUTCOMES_DIFFER, RESULT_TOO_LARGE, refusal};
-use pbft_message::{Blob, ClientId, codec};
-use pbft_services::kv::EntryTotals;
+use pbft_message::{Blob, codec};
+use pbft_services::kv::program::{CallNote, Changes, GatewayAnswer};
+use pbft_services::kv::{PlannedWrites, Timer};
+
+/// The fate of one call of a confirmed outcome.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    /// It has its result, and the state has its writes.
+    Settled,
+    /// It is refused, although the later calls may have seen its writes.
+    Refused,
+    /// An earlier call has cancelled or replaced its timer.
+    Withdrawn,
+}
 
 impl Executor {
     pub(super) fn settle(&mut self, round: &Round, decision: Decision) {
-        let callers = Vec::from_iter(self.state.queue.requests_of(&round.shares).map(|(request, _)| request.client));
+        let callers = Vec::from_iter(self.state.queue.requests_of(&round.shares).filter_map(|(request, _)| request.client()));
         let mut bytes = 0;
         let effect = match decision {
             Decision::Apply(outcome) => {
@@ -21,6 +37,9 @@ impl Executor {
             Decision::Abandon(reason) => self.abandon(round, reason, Effect::Failed),
             Decision::Reopen => Effect::Reopened,
         };
+        // The round may have changed the timers that have not run.
+        self.state.queue.remove_timers();
+        self.state.keys.end_round(&mut self.store, round.number, round.time);
         self.recent.add(round, &callers, effect, self.store.revision());
         if effect == Effect::Reopened {
             self.state.reopenings = self.state.reopenings.saturating_add(1);
@@ -40,21 +59,15 @@ impl Executor {
         }
     }
 
-    /// Makes each call's writes a revision of its client.
-    fn apply_separate(&mut self, round: &Round, calls: Vec<(Blob, Changes)>) -> Effect {
+    fn apply_separate(&mut self, round: &Round, calls: impl IntoIterator<Item = CallOutcome>) -> Effect {
         let mut calls = calls.into_iter().enumerate();
         for share in &round.shares {
-            for (index, (result, changes)) in calls.by_ref().take(share.calls) {
-                let Some(request) = self.state.queue.begin(share.caller) else { break };
-                let client = request.client;
-                let fits = request.fits(std::slice::from_ref(&result));
-                if changes.is_empty() || (fits && self.commit(&changes, Some(client), round.time)) {
-                    self.give(share.caller, result);
-                    continue;
+            for (index, outcome) in calls.by_ref().take(share.calls) {
+                let fate = self.settle_call(round, share.caller, outcome);
+                if fate != Fate::Settled {
+                    self.advance(share.caller);
+                    return Effect::Partial(index.saturating_add((fate == Fate::Refused).into()));
                 }
-                self.give(share.caller, refusal(if fits { OVER_QUOTA } else { RESULT_TOO_LARGE }).into());
-                self.advance(share.caller);
-                return Effect::Partial(index.saturating_add(1));
             }
             self.advance(share.caller);
         }
@@ -69,40 +82,102 @@ impl Executor {
             .queue
             .requests_of(&round.shares)
             .all(|(request, calls)| unchecked.split_off(..calls).is_some_and(|results| request.fits(results)));
-        if !fit || !self.commit(changes, None, round.time) {
-            return Effect::OverLimit;
-        }
-        let mut results = results.into_iter();
-        for share in &round.shares {
-            for result in results.by_ref().take(share.calls) {
-                self.give(share.caller, result);
-            }
-            self.advance(share.caller);
-        }
-        Effect::Whole
-    }
-
-    /// Writes a revision, unless the state would exceed its quota.
-    fn commit(&mut self, changes: &Changes, author: Option<ClientId>, time: u64) -> bool {
-        let planned = self.store.plan_writes(changes);
-        let size = |entries: EntryTotals| entries.count.saturating_mul(ENTRY_OVERHEAD_BYTES).saturating_add(entries.bytes);
-        let used_bytes = self.state.used_bytes.saturating_add(size(planned.added)).saturating_sub(size(planned.removed));
-        // A state above a lowered quota may still shrink.
-        if used_bytes > self.quota.max(self.state.used_bytes) {
-            return false;
-        }
-        self.state.used_bytes = used_bytes;
-        self.store.commit_writes(planned, author, Some(time));
-        true
+        let Some(planned) = fit.then(|| self.plan(changes)).flatten() else { return Effect::OverLimit };
+        self.store.commit_writes(planned, None, Some(round.time));
+        self.apply_separate(round, results.into_iter().map(CallOutcome::only))
     }
 
     /// Refuses a round's only call. The calls of a larger round run again.
     fn abandon(&mut self, round: &Round, reason: &str, effect: Effect) -> Effect {
         if let [Share { caller, calls: 1 }] = round.shares[..] {
-            self.give(caller, refusal(reason).into());
+            self.settle_call(round, caller, CallOutcome::only(refusal(reason)));
             self.advance(caller);
         }
         effect
+    }
+
+    /// Gives a caller's next call its result. Unless it is a read, it becomes a revision, whether it is refused or not.
+    fn settle_call(&mut self, round: &Round, caller: Caller, mut outcome: CallOutcome) -> Fate {
+        let Some(request) = self.state.queue.begin(caller) else { return Fate::Withdrawn };
+        if round.kind == Kind::Read {
+            request.push(outcome.result);
+            return Fate::Settled;
+        }
+        let fits = request.fits(std::slice::from_ref(&outcome.result));
+        let next = request.upcoming();
+        let Some(call) = next.step().and_then(Step::as_call).filter(|call| !is_withdrawn(&self.store, call)) else {
+            return Fate::Withdrawn;
+        };
+        let refused = if outcome.changes.is_empty() { Fate::Settled } else { Fate::Refused };
+        // The result may fit when the client sends the call again alone, so neither the feed nor its key records this attempt.
+        if !fits && !next.is_alone() {
+            self.give(caller, refusal(RESULT_TOO_LARGE).into());
+            return refused;
+        }
+        let mut fate = Fate::Settled;
+        let mut planned = fits.then(|| self.plan_call(call, &mut outcome.changes)).flatten();
+        if planned.is_none() {
+            fate = refused;
+            outcome = CallOutcome::only(refusal(if fits { OVER_QUOTA } else { RESULT_TOO_LARGE }));
+            planned = self.plan_call(call, &mut outcome.changes);
+        }
+        self.commit_call(round, caller, &next, &outcome, planned.unwrap_or_default());
+        let answer = match call.source {
+            Source::Gateway(key) => {
+                if let Some(key) = key {
+                    self.state.keys.add(&mut self.store, key, &outcome.result);
+                }
+                GatewayAnswer::Settled(self.store.revision(), &outcome.result).encode().into()
+            }
+            _ => outcome.result,
+        };
+        if let Source::Upgrade(_) = call.source {
+            self.state.version = self.configuration.service_version();
+        }
+        self.give(caller, answer);
+        fate
+    }
+
+    /// Plans a call's changes. A timer ends with its call, unless that sets it again.
+    fn plan_call(&mut self, call: &QueuedCall, changes: &mut Changes) -> Option<PlannedWrites> {
+        if let Source::Timer(name, _) = &call.source
+            && changes.iter().all(|(key, _)| Timer::name_in(key) != Some(name))
+        {
+            changes.push((Timer::key(name).into(), None));
+        }
+        self.plan(changes)
+    }
+
+    /// Plans and counts changes that must then be committed, unless the state would exceed its quota.
+    fn plan(&mut self, changes: &Changes) -> Option<PlannedWrites> {
+        let planned = self.store.plan_writes(changes);
+        let used_bytes = planned.used_bytes_after(self.state.used_bytes);
+        // A state above a lowered quota may still shrink.
+        if used_bytes > self.quota.max(self.state.used_bytes) {
+            return None;
+        }
+        self.state.used_bytes = used_bytes;
+        self.state.timers.follow(&mut self.store, changes);
+        Some(planned)
+    }
+
+    /// Commits a call's changes together with the notes for the feed.
+    fn commit_call(&mut self, round: &Round, caller: Caller, next: &Upcoming, outcome: &CallOutcome, mut planned: PlannedWrites) {
+        let Some(call) = next.step().and_then(Step::as_call) else { return };
+        let origin = next.client.map(|client| caller.origin(client, call.user.as_deref()));
+        let note = CallNote {
+            time: round.time,
+            version: self.configuration.service_version(),
+            account: self.account_name(caller),
+            timer: call.timer(),
+            operation: &call.operation,
+            result: &outcome.result,
+        };
+        planned.add_call(origin, &note);
+        for (topic, text) in &outcome.events {
+            planned.add_event(round.time, topic, text);
+        }
+        self.store.commit_writes(planned, origin, Some(round.time));
     }
 
     fn give(&mut self, caller: Caller, result: Blob) {
@@ -113,14 +188,15 @@ impl Executor {
 
     /// Takes a caller's first request to its next call, or finishes it.
     fn advance(&mut self, caller: Caller) {
-        let Some(request) = self.state.queue.begin(caller) else { return };
-        let client = request.client;
-        request
-            .run_until_call(|operation, room| run_without_program(&mut self.store, &self.batch.context(client, room), operation));
-        if request.remaining() == 0
+        while let Some(next) = self.state.queue.begin(caller).map(|request| request.upcoming())
+            && let Some(result) = self.run_unless_call(next)
+        {
+            self.give(caller, result.into());
+        }
+        if self.state.queue.begin(caller).as_deref().map(QueuedRequest::remaining) == Some(0)
             && let Some(request) = self.state.queue.pop(caller, self.state.call_time.0)
         {
-            self.finished.push(request.finish());
+            self.finished.push(request);
         }
     }
 

@@ -1,8 +1,11 @@
 //! The replicated state of a program's service, apart from its store.
 
+use super::keys::Keys;
 use super::queue::Queue;
 use super::round::Round;
 use super::sizing::{CallTime, Sizing};
+use super::timers::Timers;
+use pbft_crypto::Digest;
 use pbft_message::SequenceNumber;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +18,12 @@ pub(super) struct State {
     /// The bytes that count towards the quota.
     pub used_bytes: u64,
     pub migration: Option<Migration>,
+    /// The next page of the first state that the genesis names.
+    pub missing_page: Option<Digest>,
+    /// The last version of the service whose switch the program has been told of.
+    pub version: u32,
+    pub keys: Keys,
+    pub timers: Timers,
     pub queue: Queue,
     pub sizing: Sizing,
     /// The number and the time of the last round that was opened.

@@ -16,6 +16,8 @@ pub(super) struct Instance<T> {
     /// The last hello, unless a later start has failed.
     pub hello: Option<Hello>,
     has_failed_to_start: bool,
+    /// Whether another build has replaced the program since this was last cleared.
+    pub is_replaced: bool,
     /// The running job, and the revision that it reads.
     job: Option<(T, u64)>,
     has_more_events: bool,
@@ -23,7 +25,7 @@ pub(super) struct Instance<T> {
 
 impl<T> Instance<T> {
     pub fn new(worker: Box<dyn Worker>) -> Self {
-        Self { worker, hello: None, has_failed_to_start: false, job: None, has_more_events: false }
+        Self { worker, hello: None, has_failed_to_start: false, is_replaced: false, job: None, has_more_events: false }
     }
 
     /// The reason why it cannot run this version of the service.
@@ -50,9 +52,12 @@ impl<T> Instance<T> {
         self.has_more_events = false;
         for _ in 0..MAX_QUESTIONS {
             match self.worker.poll(now)? {
-                Event::Started(hello) => self.hello = Some(hello),
+                Event::Started(hello) => {
+                    self.is_replaced |= self.hello.as_ref().is_some_and(|earlier| *earlier != hello);
+                    self.hello = Some(hello);
+                }
                 Event::FailedToStart => {
-                    self.hello = None;
+                    self.is_replaced |= self.hello.take().is_some();
                     self.has_failed_to_start = true;
                 }
                 Event::Asks(question) => {

@@ -6,9 +6,9 @@ mod read_results;
 mod reader;
 mod reporter;
 
-use crate::lines::{Calls, Hello};
+use crate::lines::{CallResult, Calls, Done, Hello};
 use crate::rounds::{Executor, Kind, Round};
-use crate::worker::{Job, Launcher};
+use crate::worker::{ErrorLines, Job, Launcher, Run};
 use instance::Instance;
 use own_run::OwnRun;
 use pbft_message::round::{Report, ReportBody};
@@ -79,9 +79,8 @@ impl Runner {
     pub fn poll(&mut self, executor: &mut Executor, now: Now, primary: ReplicaId) -> RunnerOutput {
         if let Some(((round, calls), run)) = self.instance.poll(now.monotonic, Some(executor)) {
             self.is_cache_known = run.is_some();
-            self.runs.extend(run.map(|run| OwnRun::new(round, calls, run, executor.configuration.amended(), now.monotonic)));
-            if self.runs.len() > KEPT_RUNS {
-                self.runs.pop_front();
+            if let Some(run) = run {
+                self.keep(OwnRun::new(round, calls, run, executor.configuration.amended(), now.monotonic));
             }
         }
         let has_read = self.reader.get_mut().poll(now.monotonic, executor);
@@ -99,6 +98,13 @@ impl Runner {
         [report, self.instance.poll_timeout(), self.reader.borrow().poll_timeout()].into_iter().flatten().min()
     }
 
+    fn keep(&mut self, run: OwnRun) {
+        self.runs.push_back(run);
+        if self.runs.len() > KEPT_RUNS {
+            self.runs.pop_front();
+        }
+    }
+
     fn work_on_round(&mut self, executor: &Executor, now: Now, replica: ReplicaId, primary: ReplicaId) -> Option<Report> {
         let reporter = self.reporter.take();
         let round = executor.open_round()?;
@@ -107,13 +113,14 @@ impl Runner {
         let reporter = reporter.unwrap_or_else(|| Reporter::new(round.number, self.is_late(executor, round, now), now.monotonic));
         // Among f + 1 replicas that have run the round, a correct one has accepted its time.
         let accepts_time = !reporter.is_late || round.tally.runs.len() >= members.weak_quorum();
-        let has_run = self.runs.back().is_some_and(|run| run.round == round.number);
+        let is_of_round = |run: &&OwnRun| run.round == round.number;
+        let has_run = self.runs.back().filter(is_of_round).is_some();
         let is_ready = !self.instance.is_busy() && self.obstacle(executor.configuration.service_version()).is_none();
         if accepts_time && !has_run && is_ready {
             self.begin(executor, round, now.monotonic);
         }
         let place = Place { replica, primary, replica_count: members.replica_count(), recent: &executor.recent };
-        self.reporter.insert(reporter).poll(now.monotonic, round, self.runs.back().filter(|_| has_run), place)
+        self.reporter.insert(reporter).poll(now.monotonic, round, self.runs.back().filter(is_of_round), place)
     }
 
     /// Whether a round's time is too old. The allowance grows with each reopening, so that rounds also run on a slow network.
@@ -136,8 +143,16 @@ impl Runner {
             time: is_execute.then_some(round.time),
             forget: cached_revision != Some(revision),
             separate_writes: is_execute,
+            accounts: Some(round.accounts.clone()),
             calls: executor.calls_of(round),
         });
+        // A program that has not asked for the call of a switch would take it for a client's.
+        if round.is_upgrade && self.hello().is_some_and(|hello| !hello.upgrade) {
+            let done = Done { results: vec![Some(CallResult::Ok(String::new()))], ..Done::default() };
+            let run = Run { result: Ok(done), time: Duration::ZERO, output: ErrorLines::default() };
+            self.is_cache_known = false;
+            return self.keep(OwnRun::new(round.number, calls, run, executor.configuration.amended(), now));
+        }
         let job = Job { calls: calls.clone(), limit: Duration::from_micros(round.limit_micros) };
         self.instance.begin(now, job, revision, (round.number, calls));
     }

@@ -1,6 +1,6 @@
 //! This replica's run of a round: its outcome in parts, and its description for the operator.
 
-use crate::lines::{CallResult, Calls, Done, Writes};
+use crate::lines::{CallResult, Calls, Done, TimerChange, Writes};
 use crate::rounds::Outcome;
 use crate::worker::{ErrorLines, Run};
 use pbft_crypto::Digest;
@@ -54,10 +54,13 @@ impl OwnRun {
         lines.extend(output.into_iter().map(|line| format!("output: {line}")));
         let done = self.result.as_ref().ok();
         for (index, call) in self.calls.calls.iter().enumerate() {
-            lines.push(format!("call of client {}: {}", call.client, escape(&call.operation)));
+            lines.push(format!("call of {}: {}", call.caller(), escape(&call.operation)));
             let Some(done) = done else { continue };
             lines.extend(done.results.get(index).map(|result| describe_result(result.as_ref())));
             lines.extend(done.separate_writes.get(index).into_iter().flat_map(describe_writes));
+            let events = done.events.iter().filter(|event| event.call == index);
+            lines.extend(events.map(|event| format!("  event {}: {}", escape(&event.topic), escape(&event.text))));
+            lines.extend(done.timers.iter().filter(|change| change.call == index).map(describe_timer));
         }
         lines.extend(done.into_iter().flat_map(|done| describe_writes(&done.writes)));
         let mut text = lines.join("\n");
@@ -74,6 +77,13 @@ fn describe_result(result: Option<&CallResult>) -> String {
         Some(CallResult::Ok(text)) => format!("  result: {}", escape(text)),
         Some(CallResult::Refused(reason)) => format!("  refused: {}", escape(reason)),
         None => "  not a read".to_owned(),
+    }
+}
+
+fn describe_timer(TimerChange { name, timer, .. }: &TimerChange) -> String {
+    match timer {
+        Some(timer) => format!("  timer {} at {}: {}", escape(name), timer.time, escape(&timer.operation)),
+        None => format!("  cancel timer {}", escape(name)),
     }
 }
 

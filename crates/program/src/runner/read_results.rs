@@ -11,12 +11,13 @@ const MAX_BYTES: usize = 32 << 20;
 /// The bytes that a read counts for in addition to its operation and its result.
 const OVERHEAD_BYTES: usize = 256;
 
-/// All that the result of a read depends on, within one version of the service.
+/// All that the result of a read depends on, within one version of the service and one revision of the policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReadKey {
     pub revision: u64,
     pub operation: Arc<str>,
     pub client: ClientId,
+    pub user: Option<String>,
 }
 
 impl ReadKey {

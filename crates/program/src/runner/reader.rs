@@ -4,7 +4,7 @@ use super::instance::Instance;
 use super::read_results::{ReadKey, ReadResults};
 use crate::limits::{encode_result, passed_limit};
 use crate::lines::{Call, Calls, MAX_CALLS, MAX_TEXT_BYTES};
-use crate::rounds::{Caller, Executor};
+use crate::rounds::{Caller, Executor, SentCall};
 use crate::worker::{Job, Launcher, Run};
 use pbft_message::call::{RESULT_TOO_LARGE, refusal};
 use pbft_message::{ClientId, ProgramObstacle};
@@ -48,8 +48,9 @@ pub(crate) struct Reader {
     waiting_bytes: usize,
     last_caller: Option<Caller>,
     results: ReadResults,
-    /// The version of the service that the results are of.
+    /// The version of the service and the revision of the policy that the results are of.
     version: u32,
+    policy_revision: u64,
     is_job_outdated: bool,
     /// The revision that the program has cached.
     cached_revision: Option<u64>,
@@ -70,6 +71,7 @@ impl Reader {
             last_caller: None,
             results: ReadResults::default(),
             version: 0,
+            policy_revision: 0,
             is_job_outdated: false,
             cached_revision: None,
             revisions: VecDeque::new(),
@@ -79,9 +81,23 @@ impl Reader {
     }
 
     /// The place for the result of a read at a revision that the store has reached. It begins the read if it is new.
-    pub fn read(&mut self, executor: &Executor, client: ClientId, revision: u64, operation: &str, is_fetched: bool) -> LaterResult {
+    pub fn read(
+        &mut self,
+        executor: &Executor,
+        client: ClientId,
+        revision: u64,
+        call: &SentCall<'_>,
+        is_fetched: bool,
+    ) -> LaterResult {
         self.follow_version(executor);
-        let key = ReadKey { revision, operation: operation.into(), client };
+        let key = match executor.admit(client, call) {
+            Ok(user) => ReadKey { revision, operation: call.contents.operation.into(), client, user },
+            Err(result) => return Arc::new(Some(result.into()).into()),
+        };
+        // The old version no longer counts, and the new one cannot read the state yet.
+        if executor.is_upgrade_due() {
+            return Arc::new(None.into());
+        }
         if let Some(result) = self.results.get(&key) {
             return result.clone();
         }
@@ -102,11 +118,11 @@ impl Reader {
     pub(super) fn poll(&mut self, now: Duration, executor: &Executor) -> bool {
         self.due = None;
         self.results.shrink(now);
-        self.sample_revision(now, executor.store.revision());
         self.follow_version(executor);
         if let Some((reads, run)) = self.instance.as_mut().and_then(|instance| instance.poll(now, Some(executor))) {
             self.finish(reads, run, executor, now);
         }
+        self.sample_revision(now, executor.store.revision());
         self.waiting.retain(|_, own| !own.reads.is_empty() || own.paused_until > now);
         if self.waiting_bytes > 0 {
             self.begin_next(executor, now);
@@ -125,13 +141,17 @@ impl Reader {
         while self.revisions.pop_front_if(|(time, _)| now.saturating_sub(*time) > PINNING_TIME).is_some() {}
     }
 
-    /// Declines all reads and forgets all results when the version changes.
+    /// Declines all reads, and forgets all results and earlier revisions, when the version, the accounts or the program change.
     fn follow_version(&mut self, executor: &Executor) {
-        let version = executor.configuration.service_version();
-        if self.version != version {
+        let version = executor.state_version();
+        let policy_revision = executor.store.policy_revision();
+        let is_replaced = self.instance.as_mut().is_some_and(|instance| std::mem::take(&mut instance.is_replaced));
+        if self.version != version || self.policy_revision != policy_revision || is_replaced {
             // The job that runs has the old version.
             self.is_job_outdated = self.instance.as_ref().is_some_and(Instance::is_busy);
             self.version = version;
+            self.policy_revision = policy_revision;
+            self.revisions.clear();
             self.waiting.clear();
             self.waiting_bytes = 0;
             self.results.decline_all();
@@ -175,12 +195,17 @@ impl Reader {
             self.due = self.waiting.values().filter(|own| !own.reads.is_empty()).map(|own| own.paused_until).min();
             return;
         };
+        let call = |Read { key, caller, .. }: &Read| {
+            let account = executor.account_name(*caller).map(str::to_owned);
+            (Some(key.client), Call { account, user: key.user.clone(), ..Call::of(&key.operation) })
+        };
         let calls = Calls {
             version: self.version,
             time: None,
             forget: self.cached_revision.replace(revision) != Some(revision),
             separate_writes: false,
-            calls: Call::list(reads.iter().map(|read| (read.key.client, &*read.key.operation))),
+            accounts: Some(executor.store.account_names()),
+            calls: Call::list(reads.iter().map(call)),
         };
         let job = Job { calls: Arc::new(calls), limit: Duration::from_micros(executor.call_time().limit(reads.len())) };
         if let Some(instance) = &mut self.instance {

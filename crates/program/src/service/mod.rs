@@ -5,12 +5,12 @@ mod questions;
 
 use crate::entries::{Entries, StoreAt};
 use crate::format_1::{self, Adapter};
-use crate::rounds::{Executor, FORMAT, run_without_program};
+use crate::rounds::{Executor, FORMAT, Kind, SentCall};
 use crate::runner::Runner;
 use crate::worker::Launcher;
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
 use pbft_crypto::Digest;
-use pbft_message::call::as_text_read;
+use pbft_message::call::as_read_only;
 use pbft_message::round::Report;
 use pbft_message::{
     Blobs, ClientId, Configuration, DEFAULT_QUOTA_BYTES, Genesis, ProgramObstacle, ReplicaId, Request, SequenceNumber, Timestamp,
@@ -79,6 +79,11 @@ impl ProgramService {
         self.executor_mut().filter(|executor| !executor.is_copying()).map(|executor| &mut executor.store)
     }
 
+    /// The version of the service whose form the state has, once the cluster has migrated.
+    pub fn state_version(&self) -> Option<u32> {
+        self.executor().map(Executor::state_version)
+    }
+
     fn executor(&self) -> Option<&Executor> {
         let Mode::Rounds(executor) = &self.mode else { return None };
         Some(executor)
@@ -122,7 +127,7 @@ impl Service for ProgramService {
                 let results = adapter.execute_group(&[GroupedRequest { context: *context, operations: &Blobs::new(&[operation]) }]);
                 results.into_iter().flatten().next().unwrap_or_default()
             }
-            Mode::Rounds(executor) => run_without_program(&mut executor.store, context, operation),
+            Mode::Rounds(executor) => executor.run_command(context, operation),
         }
     }
 
@@ -241,8 +246,8 @@ impl Rounds for ProgramService {
     fn begin_read(&self, client: ClientId, operations: &Blobs) -> Vec<LaterResult> {
         let Some((runner, executor)) = self.runner.as_ref().zip(self.executor()) else { return Vec::new() };
         let mut reader = runner.reader.borrow_mut();
-        let reads = operations.each().map_while(as_text_read);
-        reads.map(|operation| reader.read(executor, client, executor.store.revision(), operation, false)).collect()
+        let reads = operations.each().map_while(|operation| SentCall::of_kind(Kind::Read, as_read_only(operation)?));
+        reads.map(|call| reader.read(executor, client, executor.store.revision(), &call, false)).collect()
     }
 
     fn obstacle(&self) -> Option<ProgramObstacle> {

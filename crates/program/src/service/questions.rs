@@ -2,7 +2,7 @@
 
 use super::ProgramService;
 use crate::confinement::landlock_version;
-use crate::rounds::{Executor, as_call};
+use crate::rounds::{Executor, Kind, SentCall};
 use crate::runner::Runner;
 use pbft_message::call::{LANDLOCK_QUESTION, PinnedRead, REVISION_READ, USED_BYTES_QUESTION, as_read_only};
 use pbft_message::{Blobs, ClientId, PROGRAM_QUESTION, ProgramStatus, codec};
@@ -11,14 +11,14 @@ use pbft_services::kv::Invocation;
 
 impl Reads for Executor {
     fn is_read(&self, operation: &[u8]) -> bool {
-        let is_command = || as_call(operation).is_none() && Invocation::decode(operation).is_some();
+        let is_command = || SentCall::of(operation).is_none() && Invocation::decode(operation).is_some();
         as_read_only(operation).is_some() || (is_command() && self.store.is_read(operation))
     }
 
     fn read(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
         match operations.each().take_while(|operation| *operation == REVISION_READ).count() {
             // Text is for the program, whatever the store would make of it.
-            0 if operations.each().any(|operation| as_call(operation).is_some()) => Readout::default(),
+            0 if operations.each().any(|operation| SentCall::of(operation).is_some()) => Readout::default(),
             0 => self.store.read(client, operations, max_result_bytes),
             count => Readout { revision: self.store.revision(), results: vec![Vec::new(); count] },
         }
@@ -41,10 +41,11 @@ impl Queries for ProgramService {
             return executor.store.fetch(client, question, progress);
         };
         let Some(runner) = self.runner.as_ref().filter(|_| !executor.is_copying()) else { return FetchStep::Declined };
+        let Some(call) = SentCall::of_kind(Kind::Read, operation) else { return FetchStep::Declined };
         if revision > executor.store.revision() {
             return FetchStep::Behind;
         }
-        match runner.reader.borrow_mut().read(executor, client, revision, operation, true).get() {
+        match runner.reader.borrow_mut().read(executor, client, revision, &call, true).get() {
             Some(Some(result)) => FetchStep::Page(result.to_vec()),
             Some(None) => FetchStep::Declined,
             None => FetchStep::Behind,
@@ -72,6 +73,7 @@ impl ProgramService {
         };
         let Some(executor) = self.executor() else { return status };
         status.call_millis = Some(executor.call_time().0 / 1000);
+        status.state_version = (!executor.store.is_loading()).then(|| executor.state_version());
         status.incidents = executor.recent.incidents.iter().cloned().collect();
         if !self.configuration.is_operator(asker) && self.policy().is_some_and(|policy| policy.revision > 0) {
             for incident in &mut status.incidents {

@@ -171,8 +171,8 @@ fn next_event(worker: &mut dyn Worker) -> Event {
 
 /// Runs one call, and returns its failure and the program's output.
 fn failure_of(worker: &mut dyn Worker, operation: &str, limit: Duration) -> (Option<Failure>, Vec<String>) {
-    let calls = vec![Call { client: String::new(), operation: operation.to_owned() }];
-    let calls = Arc::new(Calls { version: 1, time: Some(1), forget: false, separate_writes: true, calls });
+    let calls = vec![Call::of(operation)];
+    let calls = Arc::new(Calls { version: 1, time: Some(1), separate_writes: true, calls, ..Calls::default() });
     worker.begin(Duration::ZERO, Job { calls, limit });
     loop {
         match next_event(worker) {
@@ -196,7 +196,7 @@ fn r40_a_worker_ends_a_call_at_each_limit_and_starts_the_program_again() {
             *) echo '{DONE}';;
         esac; done"#
     ));
-    let mut worker = program.for_replica(Path::new("/no/such"), 20 << 20).start_worker("test", Arc::new(|| {}));
+    let mut worker = program.for_replica(Path::new("/no/such"), 20 << 20, false).start_worker("test", Arc::new(|| {}));
     let [short, long] = [100, 60_000].map(Duration::from_millis);
     let mut failures =
         vec![("hang", short, Failure::TooSlow), ("ask", short, Failure::TooSlow), ("rubbish", long, Failure::Crashed)];
@@ -222,7 +222,7 @@ fn r40_a_worker_tries_again_after_a_failed_start_and_after_an_exit_between_calls
 #[test]
 fn r40_only_the_newest_records_of_each_kind_are_kept() {
     let data = tempfile::tempdir().unwrap();
-    let program = command(&[]).for_replica(data.path(), 0);
+    let program = command(&[]).for_replica(data.path(), 0, false);
     for round in 1..=102 {
         let incident = Incident { round, time: 0, callers: Vec::new(), is_refused: round == 1, claims: Vec::new() };
         program.keep_record(&incident, &round.to_string());

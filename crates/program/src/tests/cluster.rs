@@ -1,6 +1,6 @@
 //! Four services with their runners, on one log and in simulated time.
 
-use super::fixture::{TestProgram, chunks, client, genesis, shown};
+use super::fixture::{TestProgram, chunks, client, configure, genesis, shown};
 use crate::ProgramService;
 use pbft_chunkmap::Sizes;
 use pbft_crypto::Digest;
@@ -9,7 +9,7 @@ use pbft_message::{
     Blobs, ClientId, Genesis, PROGRAM_QUESTION, ProgramStatus, ReplicaId, Request, SequenceNumber, Timestamp, codec,
 };
 use pbft_protocol::Now;
-use pbft_protocol::service::{Capabilities, ClockReading, Queries, Rounds, RunnerSetup};
+use pbft_protocol::service::{Capabilities, ClockReading, Queries, Rounds, RunnerSetup, Service};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,6 +116,30 @@ impl Cluster {
 
     /// Orders the next reports, or else waits for the next timer.
     pub fn step(&mut self) {
+        self.step_until(None);
+    }
+
+    /// Lets time pass.
+    pub fn idle(&mut self, duration: Duration) {
+        let end = self.now + duration;
+        while self.now < end {
+            self.step_until(Some(end));
+        }
+    }
+
+    /// Replaces every service by one that is restored from its snapshot, at a version of the service.
+    pub fn restore(&mut self, version: u32) {
+        for (index, (service, program)) in self.services.iter_mut().zip(&self.programs).enumerate() {
+            let saved = chunks(service);
+            *service = ProgramService::with_sizes(&genesis(4), Arc::new(program.clone()), Sizes::TINY);
+            service.restore(saved).unwrap();
+            configure(service, 4, version);
+            let replica = genesis(4).replicas[index].signing_key;
+            service.start(RunnerSetup { replica, clock_drift: DRIFT, wake: Arc::new(|| {}) });
+        }
+    }
+
+    fn step_until(&mut self, end: Option<Duration>) {
         let reports = self.poll();
         let deadline = self.services[0].as_clock().and_then(|clock| clock.next_deadline());
         let deadline = deadline.map(|wall| Duration::from_micros(wall.saturating_sub(START)));
@@ -123,7 +147,7 @@ impl Cluster {
             self.now += ORDERING_TIME;
             return self.order(reports);
         }
-        let next = self.services.iter().filter_map(Rounds::poll_timeout).chain(deadline).min();
+        let next = self.services.iter().filter_map(Rounds::poll_timeout).chain(deadline).chain(end).min();
         self.now = self.now.max(next.expect("the cluster is not stuck"));
     }
 

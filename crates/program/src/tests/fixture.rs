@@ -1,6 +1,6 @@
 //! A small program in this process, and ways to call a service that has not migrated.
 
-use crate::lines::{CallResult, Calls, Done, FromProgram, Hello, Question, ToProgram, Writes};
+use crate::lines::{CallResult, Calls, Done, FromProgram, Hello, Question, TimerChange, ToProgram, Writes};
 use crate::worker::{ErrorLines, Event, Job, Launcher, Run, Worker};
 use crate::{Environment, Program, ProgramError, ProgramService};
 use pbft_chunkmap::Sizes;
@@ -11,13 +11,14 @@ use pbft_message::{
     Blobs, ClientId, Configuration, Genesis, Incident, ReplicaEntry, SequenceNumber, ServiceParameters, ServiceSettings,
 };
 use pbft_protocol::service::{Capabilities, Context, GroupedRequest, Rounds, Wake};
+use pbft_services::kv::Timer;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub const HELLO: &str = r#"{"hello":{"protocol":1,"service":"test","version":2}}"#;
 
-/// Runs `set KEY VALUE`, `remove KEY`, `fill COUNT`, `huge` and `time`.
+/// Runs `set KEY VALUE`, `remove KEY`, `fill COUNT`, `huge`, `time`, `after SECONDS TIMER OPERATION` and `end TIMER`.
 ///
 /// As a worker, it also runs `get KEY`, `sleep MILLISECONDS`, `crash`, `who` and `last`. Otherwise it sends an operation that starts with `{`
 /// as a line of its own, and gives the answer as the only result.
@@ -26,6 +27,7 @@ pub struct TestProgram {
     pub replica: u32,
     pub shares_writes: bool,
     pub does_not_start: bool,
+    pub wants_upgrade: bool,
     pub lines: Option<Sender<String>>,
     pub jobs: Arc<Mutex<Vec<Arc<Calls>>>>,
     pub records: Arc<Mutex<Vec<String>>>,
@@ -33,7 +35,13 @@ pub struct TestProgram {
 
 impl Launcher for TestProgram {
     fn start_worker(&self, service: &str, _wake: Wake) -> Box<dyn Worker> {
-        let hello = Hello { protocol: 1, service: service.to_owned(), version: 2, build: Some("b1".to_owned()) };
+        let hello = Hello {
+            protocol: 1,
+            service: service.to_owned(),
+            version: 2,
+            build: Some("b1".to_owned()),
+            upgrade: self.wants_upgrade,
+        };
         let first = if self.does_not_start { Event::FailedToStart } else { Event::Started(hello) };
         Box::new(TestWorker { program: self.clone(), next: Some((Duration::ZERO, first)), job: None })
     }
@@ -52,7 +60,7 @@ impl TestProgram {
     fn answer(&self, calls: &Calls, mut values: impl Iterator<Item = Option<String>>) -> Done {
         let ok = |text: String| Some(CallResult::Ok(text));
         let mut done = Done::default();
-        for call in &calls.calls {
+        for (position, call) in calls.calls.iter().enumerate() {
             let mut result = ok("ok".to_owned());
             let mut writes = Writes::new();
             match call.operation.split(' ').collect::<Vec<_>>()[..] {
@@ -65,6 +73,12 @@ impl TestProgram {
                 _ if calls.time.is_none() => result = None,
                 ["time"] => result = ok(calls.time.unwrap().to_string()),
                 ["set", key, value] => _ = writes.insert(key.to_owned(), Some(value.to_owned())),
+                ["after", seconds, name, ref operation @ ..] => {
+                    let time = calls.time.unwrap().saturating_add(seconds.parse::<u64>().unwrap().saturating_mul(1_000_000));
+                    let timer = Some(Timer { time, operation: operation.join(" ") });
+                    done.timers.push(TimerChange { call: position, name: name.to_owned(), timer });
+                }
+                ["end", name] => done.timers.push(TimerChange { call: position, name: name.to_owned(), timer: None }),
                 ["remove", key] => _ = writes.insert(key.to_owned(), None),
                 _ => result = Some(CallResult::Refused("unknown".to_owned())),
             }

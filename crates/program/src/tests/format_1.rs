@@ -95,7 +95,7 @@ fn r40_only_the_total_of_an_outcome_counts_towards_the_quota() {
 #[test]
 fn r40_each_call_names_its_own_client() {
     let clients = [client(), client(), key(2), client()];
-    let calls = Call::list(clients.map(|sender| (sender, "")));
+    let calls = Call::list(clients.map(|sender| (Some(sender), Call::default())));
     assert_eq!(Vec::from_iter(calls.into_iter().map(|call| call.client)), clients.map(|sender| sender.0.to_string()));
 }
 

@@ -1,7 +1,7 @@
 //! Tests of unordered reads (R40).
 
 use super::cluster::Cluster;
-use super::fixture::{client, key, shown};
+use super::fixture::{client, configure, key, shown};
 use pbft_message::call::{PinnedRead, read_only};
 use pbft_message::{Blobs, ClientId};
 use pbft_protocol::service::{FetchStep, LaterResult, Queries, Rounds};
@@ -23,7 +23,7 @@ fn wait(cluster: &mut Cluster, results: &[LaterResult]) -> Vec<String> {
 }
 
 fn fetch(cluster: &Cluster, revision: u64, operation: &str) -> FetchStep {
-    cluster.services[0].fetch(client(), &PinnedRead { revision, operation }.encode(), &mut None)
+    cluster.services[0].fetch(client(), &PinnedRead { revision, operation: operation.as_bytes() }.encode(), &mut None)
 }
 
 #[test]
@@ -82,5 +82,15 @@ fn r40_a_revision_that_was_replaced_long_ago_cannot_be_read() {
     cluster.call(&["set a 2"]);
     cluster.now += Duration::from_secs(11);
     cluster.poll();
+    assert_eq!([fetch(&cluster, 2, "get a"), fetch(&cluster, 3, "get a")], [FetchStep::Declined, FetchStep::Behind]);
+}
+
+#[test]
+fn r40_no_read_of_a_new_version_sees_the_state_from_before_its_upgrade() {
+    let mut cluster = Cluster::new();
+    cluster.call(&["set a 1"]);
+    cluster.services.iter_mut().for_each(|service| configure(service, 4, 2));
+    assert_eq!(begin(&cluster, client(), &["get a"])[0].get(), Some(&None));
+    cluster.idle(Duration::from_secs(1));
     assert_eq!([fetch(&cluster, 2, "get a"), fetch(&cluster, 3, "get a")], [FetchStep::Declined, FetchStep::Behind]);
 }

@@ -64,7 +64,7 @@ fn r40_a_large_outcome_enters_the_log_once_even_if_the_primary_withholds_it() {
         let mut cluster =
             Cluster::with(&super::fixture::genesis(4), |program| program.does_not_start = is_withheld && program.replica == 0);
         assert_eq!(cluster.call(&["fill 20000"]), ["x".repeat(20_000)]);
-        assert_eq!(cluster.reports.iter().map(|(_, report)| part_bytes(report)).sum::<usize>(), 20_028);
+        assert_eq!(cluster.reports.iter().map(|(_, report)| part_bytes(report)).sum::<usize>(), 20_036);
         // The replica that supplied the last outcome goes first, so the delay is paid once.
         let began = cluster.now;
         cluster.call(&["fill 20000"]);

@@ -20,7 +20,7 @@ fn command(cluster: &mut Cluster, command: &Command) -> Result<Response, StoreEr
 }
 
 /// The revision and the client of each version of a key, newest first.
-fn history(cluster: &mut Cluster, key: &str) -> Vec<(u64, Option<ClientId>)> {
+pub fn history(cluster: &mut Cluster, key: &str) -> Vec<(u64, Option<ClientId>)> {
     let ResponseBody::History(page) =
         command(cluster, &Command::History { key: key.as_bytes().into(), through: u64::MAX }).unwrap().body
     else {
@@ -35,7 +35,7 @@ fn r40_each_call_is_one_revision_of_its_caller_and_no_client_writes_directly() {
     let requests = cluster.send_all(&[(client(), &["set a 1", "what", "set a 2"][..]), (key(2), &["set a 3"])]);
     assert_eq!([cluster.wait(requests[0]), cluster.wait(requests[1])], [vec!["ok", "!unknown", "ok"], vec!["ok"]]);
     assert_eq!((cluster.entries(), cluster.job_sizes(0)), (vec!["a=3".to_owned()], vec![4]));
-    assert_eq!(history(&mut cluster, "a"), [(4, Some(key(2))), (3, Some(client())), (2, Some(client()))]);
+    assert_eq!(history(&mut cluster, "a"), [(5, Some(key(2))), (4, Some(client())), (2, Some(client()))]);
     assert_eq!(command(&mut cluster, &Put::new("a", "4").into()), Err(Denial::Program.into()));
 }
 
@@ -44,7 +44,7 @@ fn r40_the_shared_writes_of_an_older_library_are_one_revision_without_an_author(
     let mut cluster = Cluster::with(&genesis(4), |program| program.shares_writes = true);
     cluster.call(&["set a 1", "set a 2"]);
     cluster.call(&["set a 3"]);
-    assert_eq!(history(&mut cluster, "a"), [(3, Some(client())), (2, None)]);
+    assert_eq!(history(&mut cluster, "a"), [(5, Some(client())), (2, None)]);
 }
 
 #[test]
@@ -222,5 +222,5 @@ fn r40_the_results_before_a_first_call_count_towards_the_queue() {
         cluster.send(client(), &operations);
     }
     let refused = cluster.results.values().filter(|results| results.get(1).is_some_and(|result| result == "!the program is busy"));
-    assert_eq!(refused.count(), 12);
+    assert_eq!(refused.count(), 13);
 }

@@ -3,7 +3,9 @@
 use crate::error::ProgramError;
 use crate::lines::CallResult;
 use crate::lines::Writes;
+use pbft_services::kv::{EmittedEvent, Timer};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The checks that ran. They end at the first that fails.
@@ -48,6 +50,18 @@ pub struct Outcome {
     pub result: CallResult,
     /// The value that it left in each key that it wrote, or `None` if it deleted the key.
     pub writes: Writes,
+    /// Its events, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<EmittedEvent>,
+    /// The timers that it set, or `None` for those that it cancelled.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub timers: BTreeMap<String, Option<Timer>>,
+}
+
+impl Outcome {
+    pub(super) const fn only(result: CallResult) -> Self {
+        Self { result, writes: Writes::new(), events: Vec::new(), timers: BTreeMap::new() }
+    }
 }
 
 /// The reason why a check fails.
@@ -61,6 +75,14 @@ pub(super) enum Fault {
     NoHello(Duration),
     #[error("the program sent no `done` within {0:?}: it hangs, or does not flush its output after each line")]
     NoDone(Duration),
+    #[error("the function failed with an exception: {}", .0.join(" | "))]
+    Threw(Vec<String>),
+    #[error("the program has version {implemented}, but the call needs version {needed}")]
+    LacksVersion { implemented: u32, needed: u32 },
+    #[error("the service has version {0} already, so there is no switch: give a lower --service-version")]
+    NoSwitch(u32),
+    #[error("the timers have made {0} calls: one of them may set itself again for a time that has passed")]
+    EndlessTimers(usize),
     #[error("at line {line}: {fault}")]
     AtLine { line: usize, fault: Box<Self> },
     #[error("every call was refused, so nothing was tested: add calls that succeed. The first refusal is `{0}`")]

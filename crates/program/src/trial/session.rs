@@ -1,26 +1,20 @@
-//! A state that starts empty, with the program that works on it.
+//! A state, with the program that works on it.
 
 use super::report::{Fault, Outcome};
-use super::script::ScriptCall;
+use super::script::{Moment, ScriptCall};
+use super::setup::FirstState;
 use super::supervised::{Subject, Supervised};
 use crate::child::Limit;
 use crate::entries::Entries;
-use crate::error::ProgramError;
+use crate::error::{ProgramError, excerpt};
 use crate::limits::passed_limit;
-use crate::lines::{Call, CallResult, Calls, Done, Hello, Writes};
+use crate::lines::{CallResult, Calls, Done, Hello, Writes};
 use crate::program::{exchange, explain};
 use pbft_message::ServiceParameters;
-use pbft_message::call::RESULT_TOO_LARGE;
-use std::collections::BTreeMap;
+use pbft_message::call::{FAILED, RESULT_TOO_LARGE};
+use pbft_services::kv::{EmittedEvent, Timer};
 
-/// The time before the first round, in microseconds since 1970. Each round adds a second.
-const START_TIME: u64 = 1_800_000_000_000_000;
-const MICROS_PER_ROUND: u64 = 1_000_000;
-
-/// The refusal with which a library answers a call whose function has failed.
-const FAILED: &str = "the program failed on this call";
-
-/// The program runs with a genesis's default limits, at the highest version that it implements.
+/// The program runs with a genesis's default limits.
 pub(super) struct Session {
     pub hello: Hello,
     pub program: Supervised,
@@ -29,13 +23,15 @@ pub(super) struct Session {
     must_forget: bool,
     subject: Subject,
     limits: ServiceParameters,
-    state: BTreeMap<String, String>,
+    state: FirstState,
+    /// The last exception that the program has described.
+    last_error: Option<String>,
 }
 
-/// The results of some calls, and their merged writes.
+/// The outcome of each of some calls, and their merged writes. If the program merges the writes itself, the outcomes have none.
 #[derive(Default)]
 pub(super) struct Effects {
-    pub results: Vec<CallResult>,
+    pub outcomes: Vec<Outcome>,
     pub writes: Writes,
 }
 
@@ -49,7 +45,8 @@ impl Session {
             must_forget: false,
             subject: subject.clone(),
             limits: ServiceParameters::default(),
-            state: BTreeMap::new(),
+            state: subject.setup.state.clone(),
+            last_error: None,
         })
     }
 
@@ -60,81 +57,147 @@ impl Session {
         Ok(())
     }
 
-    /// Ends the program after a call that [has failed](has_failed), and quotes its standard error.
+    /// Ends the program after a call that [has failed](has_failed), and quotes its exception or its standard error.
     pub fn explain_failure(&mut self) -> Fault {
-        explain(&mut self.program, ProgramError::CallFailed).into()
+        let Some(text) = self.last_error.take() else { return explain(&mut self.program, ProgramError::CallFailed).into() };
+        Fault::Threw(text.lines().map(|line| excerpt(line.trim())).collect())
     }
 
-    pub fn empty_state(&mut self) {
-        self.state.clear();
+    pub fn reset_state(&mut self) {
+        self.state = self.subject.setup.state.clone();
         self.must_forget = true;
     }
 
-    /// Runs the calls as one round.
-    pub fn execute(&mut self, round: u64, calls: &[ScriptCall]) -> Result<Effects, Fault> {
-        let mut effects = Effects::default();
-        self.execute_at(START_TIME.saturating_add(round.saturating_mul(MICROS_PER_ROUND)), calls, &mut effects)?;
-        Ok(effects)
+    /// The timer that is due first, if it is due at `time`.
+    pub fn due_timer(&self, time: u64) -> Option<(&String, &Timer)> {
+        self.state.timers.iter().min_by_key(|(_, timer)| timer.time).filter(|(_, timer)| timer.time <= time)
     }
 
-    /// If the outcome passes a limit, each half of the calls runs again, as in a cluster.
-    fn execute_at(&mut self, time: u64, calls: &[ScriptCall], effects: &mut Effects) -> Result<(), Fault> {
-        let done = self.exchange(calls, Some(time))?;
-        let has_large_result = done.results.iter().flatten().any(|result| result.text().len() > self.limits.max_result_bytes);
-        if let Some(reason) = passed_limit(&done, &self.limits).or(has_large_result.then_some(RESULT_TOO_LARGE)) {
+    /// Runs the calls as one round. If the outcome passes a limit, each half of the calls runs again, as in a cluster.
+    pub fn execute(&mut self, moment: Moment, calls: &[ScriptCall]) -> Result<Effects, Fault> {
+        if let [call] = calls {
+            let outcome = self.try_alone(moment, call)?;
+            self.apply(call, &outcome);
+            return Ok(Effects { writes: outcome.writes.clone(), outcomes: vec![outcome] });
+        }
+        let done = self.exchange(calls, moment, true)?;
+        if self.passed_limit(&done).is_some() {
             self.must_forget = true;
-            if calls.len() == 1 {
-                effects.results.push(CallResult::Refused(reason.to_owned()));
-                return Ok(());
-            }
             let (first, second) = calls.split_at(calls.len() / 2);
-            self.execute_at(time, first, effects)?;
-            return self.execute_at(time, second, effects);
+            let mut effects = self.execute(moment, first)?;
+            let Effects { outcomes, writes } = self.execute(moment, second)?;
+            effects.outcomes.extend(outcomes);
+            effects.writes.extend(writes);
+            return Ok(effects);
         }
-        for (key, value) in done.all_writes() {
-            match value {
-                Some(value) => self.state.insert(key.clone(), value.clone()),
-                None => self.state.remove(key),
+        let writes = Writes::from_iter(done.all_writes().map(|(key, value)| (key.clone(), value.clone())));
+        let outcomes = outcomes_of(done);
+        for (call, outcome) in calls.iter().zip(&outcomes) {
+            self.apply(call, outcome);
+        }
+        self.write(&writes);
+        Ok(Effects { outcomes, writes })
+    }
+
+    pub fn execute_alone(&mut self, moment: Moment, call: &ScriptCall) -> Result<Outcome, Fault> {
+        let outcome = self.try_alone(moment, call).map_err(|fault| fault.at_line(call.line))?;
+        self.apply(call, &outcome);
+        Ok(outcome)
+    }
+
+    /// Runs a call without changing the state.
+    pub fn try_alone(&mut self, moment: Moment, call: &ScriptCall) -> Result<Outcome, Fault> {
+        let mut done = self.exchange(std::slice::from_ref(call), moment, true)?;
+        if let Some(reason) = self.passed_limit(&done) {
+            self.must_forget = true;
+            return Ok(Outcome::only(CallResult::Refused(reason.to_owned())));
+        }
+        if done.separate_writes.is_empty() {
+            done.separate_writes.push(std::mem::take(&mut done.writes));
+        }
+        outcomes_of(done).pop().ok_or_else(|| Fault::stopped("the call has no result"))
+    }
+
+    /// Gives an outcome its effect.
+    pub fn apply(&mut self, call: &ScriptCall, outcome: &Outcome) {
+        self.write(&outcome.writes);
+        if let Some(name) = &call.call.timer {
+            self.state.timers.remove(name);
+        }
+        for (name, timer) in &outcome.timers {
+            match timer {
+                Some(timer) => self.state.timers.insert(name.clone(), timer.clone()),
+                None => self.state.timers.remove(name),
             };
-            effects.writes.insert(key.clone(), value.clone());
         }
-        effects.results.extend(done.results.into_iter().flatten());
+    }
+
+    fn write(&mut self, writes: &Writes) {
+        for (key, value) in writes {
+            match value {
+                Some(value) => self.state.entries.insert(key.clone(), value.clone()),
+                None => self.state.entries.remove(key),
+            };
+        }
+    }
+
+    fn passed_limit(&self, done: &Done) -> Option<&'static str> {
+        let has_large_result = done.results.iter().flatten().any(|result| result.text().len() > self.limits.max_result_bytes);
+        passed_limit(done, &self.limits).or(has_large_result.then_some(RESULT_TOO_LARGE))
+    }
+
+    /// Sends each call of a client as a read, and ignores the answers.
+    pub fn read(&mut self, moment: Moment, calls: &[ScriptCall]) -> Result<(), Fault> {
+        for call in calls.iter().filter(|call| call.call.timer.is_none()) {
+            self.exchange(std::slice::from_ref(call), moment, false).map_err(|fault| fault.at_line(call.line))?;
+        }
         Ok(())
     }
 
-    pub fn execute_alone(&mut self, round: u64, call: &ScriptCall) -> Result<Outcome, Fault> {
-        let effects = self.execute(round, std::slice::from_ref(call));
-        let Effects { mut results, writes } = effects.map_err(|fault| fault.at_line(call.line))?;
-        let result = results.pop().ok_or_else(|| Fault::stopped("the call has no result"))?;
-        Ok(Outcome { result, writes })
-    }
-
-    /// Sends each call as a read, and ignores the answers.
-    pub fn read(&mut self, calls: &[ScriptCall]) -> Result<(), Fault> {
-        for call in calls {
-            self.exchange(std::slice::from_ref(call), None).map_err(|fault| fault.at_line(call.line))?;
+    fn exchange(&mut self, calls: &[ScriptCall], moment: Moment, may_write: bool) -> Result<Done, Fault> {
+        let setup = &self.subject.setup;
+        let version = moment.version.or(setup.version).unwrap_or(self.hello.version);
+        if version > self.hello.version {
+            return Err(Fault::LacksVersion { implemented: self.hello.version, needed: version });
         }
-        Ok(())
-    }
-
-    fn exchange(&mut self, calls: &[ScriptCall], time: Option<u64>) -> Result<Done, Fault> {
         let calls = Calls {
-            version: self.hello.version,
-            time,
+            version,
+            time: may_write.then_some(moment.time),
             forget: std::mem::take(&mut self.must_forget) || self.always_forgets,
-            separate_writes: time.is_some(),
-            calls: Call::list(calls.iter().map(|call| (call.client, call.operation.as_str()))),
+            separate_writes: may_write,
+            accounts: Some(setup.accounts.clone()),
+            calls: calls.iter().map(|call| call.call.clone()).collect(),
         };
-        self.program.child.set_limit(Limit::Calls(self.subject.timeout, self.subject.command.memory_bytes));
+        self.program.child.set_limit(Limit::Calls(setup.timeout, self.subject.command.memory_bytes));
         let answer = |question| {
-            let answer = self.state.answer(&question, self.limits.max_range_entries);
+            let answer = self.state.entries.answer(&question, self.limits.max_range_entries);
             answer.map_err(|error| ProgramError::Pipe(std::io::Error::other(error)))
         };
-        exchange(&mut self.program, &calls, answer).map_err(|error| match error {
+        let mut done = exchange(&mut self.program, &calls, answer).map_err(|error| match error {
             ProgramError::TooSlow(timeout) => Fault::NoDone(timeout),
             error => explain(&mut self.program, error).into(),
-        })
+        })?;
+        self.last_error = done.errors.pop().map(|error| error.text);
+        Ok(done)
     }
+}
+
+fn outcomes_of(done: Done) -> Vec<Outcome> {
+    let mut outcomes = Vec::from_iter(done.results.into_iter().flatten().map(Outcome::only));
+    for (outcome, writes) in outcomes.iter_mut().zip(done.separate_writes) {
+        outcome.writes = writes;
+    }
+    for event in done.events {
+        if let Some(outcome) = outcomes.get_mut(event.call) {
+            outcome.events.push(EmittedEvent { topic: event.topic, text: event.text });
+        }
+    }
+    for change in done.timers {
+        if let Some(outcome) = outcomes.get_mut(change.call) {
+            outcome.timers.insert(change.name, change.timer);
+        }
+    }
+    outcomes
 }
 
 pub(super) fn has_failed(result: &CallResult) -> bool {

@@ -1,6 +1,7 @@
 //! A program's process under test, with a time limit. The trial can add fields to the lines that it gets.
 
 use super::report::Fault;
+use super::setup::Setup;
 use crate::child::{ChildProgram, Limit};
 use crate::command::ProgramCommand;
 use crate::environment::Environment;
@@ -8,15 +9,21 @@ use crate::error::ProgramError;
 use crate::lines::{Hello, to_line};
 use crate::program::{Program, receive_hello};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Instant;
 
 /// The program under test.
 #[derive(Clone)]
 pub(super) struct Subject {
     pub command: ProgramCommand,
     pub environment: Environment,
-    /// The time for its hello, and from each `execute` or `read` to the `done`.
-    pub timeout: Duration,
+    pub setup: Arc<Setup>,
+}
+
+impl Subject {
+    pub fn new(command: &ProgramCommand, setup: Arc<Setup>) -> Self {
+        Self { command: command.clone(), environment: Environment::Fixed, setup }
+    }
 }
 
 pub(super) struct Supervised {
@@ -30,10 +37,10 @@ impl Supervised {
     pub fn start(subject: &Subject) -> Result<(Self, Hello), Fault> {
         let mut child = subject.command.spawn(subject.environment)?;
         let began = Instant::now();
-        child.set_limit(Limit::Hello(subject.timeout));
+        child.set_limit(Limit::Hello(subject.setup.timeout));
         match receive_hello(&mut child) {
             Ok(hello) => Ok((Self { child, adds_fields: false }, hello)),
-            Err(_) if began.elapsed() >= subject.timeout => Err(Fault::NoHello(subject.timeout)),
+            Err(_) if began.elapsed() >= subject.setup.timeout => Err(Fault::NoHello(subject.setup.timeout)),
             Err(error) => Err(error.into()),
         }
     }

@@ -4,10 +4,11 @@ use super::{Event, Job, Launcher, Run, Worker};
 use crate::child::{ChildProgram, Limit};
 use crate::command::ProgramCommand;
 use crate::environment::Environment;
-use crate::error::ProgramError;
-use crate::lines::{Done, ToProgram};
+use crate::error::{ProgramError, excerpt};
+use crate::lines::{CallError, Done, ToProgram};
 use crate::program::{Program, exchange, explain, receive_hello_of};
 use crate::records::write_record;
+use crate::source_files::SourceFiles;
 use pbft_message::Incident;
 use pbft_message::round::Failure;
 use pbft_protocol::service::Wake;
@@ -22,6 +23,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(8);
 /// The interval at which a program without a job is checked.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The rest of a longer exception is not logged.
+const MAX_ERROR_BYTES: usize = 16 << 10;
 
 impl Launcher for ProgramCommand {
     fn start_worker(&self, service: &str, wake: Wake) -> Box<dyn Worker> {
@@ -105,21 +108,33 @@ impl Supervisor {
         let mut pause = FIRST_PAUSE;
         let mut postponed = None;
         loop {
+            let files = SourceFiles::of(&self.command);
             match self.start() {
                 Ok((program, version)) => {
                     pause = FIRST_PAUSE;
-                    postponed = self.serve(program, version, postponed)?;
+                    postponed = self.serve(program, version, &files, postponed)?;
                 }
                 Err(error) => {
                     tracing::error!(event = "program_failed", "the program does not start, and will be tried again: {error}");
                     self.tell(Event::FailedToStart);
-                    if postponed.take().is_some() || self.next_job(pause)?.is_some() {
+                    if postponed.take().is_some() || self.wait(pause, &files)?.is_some() {
                         self.tell(Event::Dropped);
                     }
                     pause = pause.saturating_mul(2).min(MAX_PAUSE);
                 }
             }
         }
+    }
+
+    /// Waits for `pause`, for a job, or for a change of the program's files.
+    fn wait(&self, pause: Duration, files: &SourceFiles) -> Result<Option<Job>, Stopped> {
+        let began = Instant::now();
+        while began.elapsed() < pause && !has_changed(files) {
+            if let Some(job) = self.next_job(FIRST_PAUSE)? {
+                return Ok(Some(job));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the program and its version.
@@ -133,13 +148,22 @@ impl Supervisor {
     }
 
     /// Runs jobs until the process must be replaced. Returns a job that the next process is to run first.
-    fn serve(&self, mut program: ChildProgram, version: u32, mut postponed: Option<Job>) -> Result<Option<Job>, Stopped> {
+    fn serve(
+        &self,
+        mut program: ChildProgram,
+        version: u32,
+        files: &SourceFiles,
+        mut postponed: Option<Job>,
+    ) -> Result<Option<Job>, Stopped> {
         let mut is_new = true;
         loop {
             let job = match postponed.take() {
                 Some(job) => Some(job),
                 None => self.next_job(IDLE_INTERVAL)?,
             };
+            if has_changed(files) {
+                return Ok(job);
+            }
             // A new process gets its job in any case, or one that always ends after its hello would be restarted without a pause.
             let has_first_job = is_new && job.is_some();
             if !has_first_job
@@ -158,7 +182,10 @@ impl Supervisor {
             let time = began.elapsed();
             let output = program.error_lines.clone();
             match result {
-                Ok(done) => self.tell(Event::Finished(Run { result: Ok(done), time, output })),
+                Ok(done) => {
+                    log_errors(&done, &job);
+                    self.tell(Event::Finished(Run { result: Ok(done), time, output }));
+                }
                 // Earlier calls may have left the memory full.
                 Err(Interruption::Program(ProgramError::TooMuchMemory(_))) if !is_new => return Ok(Some(job)),
                 Err(Interruption::Program(error)) => {
@@ -196,6 +223,23 @@ impl Supervisor {
     fn tell(&self, event: Event) {
         let _ = self.events.send(event);
         (self.wake)();
+    }
+}
+
+/// Logs the exceptions of calls. They have a rate limit of their own, so the program's other output cannot crowd them out.
+fn has_changed(files: &SourceFiles) -> bool {
+    let has_changed = files.have_changed();
+    if has_changed {
+        tracing::info!(event = "program_changed", "the program's files have changed, so it starts again");
+    }
+    has_changed
+}
+
+fn log_errors(done: &Done, job: &Job) {
+    for CallError { call, text } in &done.errors {
+        let Some(call) = job.calls.calls.get(*call) else { continue };
+        let text = text.get(..text.floor_char_boundary(MAX_ERROR_BYTES)).unwrap_or_default().trim_end();
+        tracing::warn!(event = "call_failed", caller = call.caller(), operation = excerpt(&call.operation), "{text}");
     }
 }
 

@@ -4,7 +4,11 @@ use super::RangeEnd;
 use std::borrow::Cow;
 use std::ops::Bound;
 
+/// In a program's store, the keys from here on are not the program's. No text begins with such a byte.
+pub(super) const FIRST_RESERVED_KEY: &[u8] = b"\xfe";
+
 /// The ends of a range. The upper one is never below the start.
+#[derive(Clone)]
 pub(super) struct Bounds<'a> {
     start: &'a [u8],
     end: Bound<Cow<'a, [u8]>>,
@@ -19,6 +23,18 @@ impl<'a> Bounds<'a> {
             RangeEnd::Last => Bound::Unbounded,
         };
         Self { start, end }
+    }
+
+    /// The part that a scan sees. In a program's store, a range has reserved keys only if it starts with one.
+    pub fn visible(&self, is_programs: bool) -> Self {
+        let reaches_reserved = || match &self.end {
+            Bound::Included(end) | Bound::Excluded(end) => **end > *FIRST_RESERVED_KEY,
+            Bound::Unbounded => true,
+        };
+        if is_programs && self.start < FIRST_RESERVED_KEY && reaches_reserved() {
+            return Self { start: self.start, end: Bound::Excluded(FIRST_RESERVED_KEY.into()) };
+        }
+        self.clone()
     }
 
     /// The start, and the lowest key above the range if there is one.

@@ -3,9 +3,10 @@
 use super::Cursor;
 use super::access::{AccountId, DEFAULT_ID, EncodedStamp, Writer};
 use super::changes::Change;
-use super::history::{Budget, Kept, Record, Stamps};
+use super::history::{Budget, Kept, Previous, Record, Stamps};
 use super::state::{State, quota_bytes, stored_quota_bytes};
 use super::table::EntryRef;
+use pbft_chunkmap::Bytes;
 use pbft_invariant::deduct;
 
 impl State {
@@ -38,7 +39,12 @@ impl State {
             if rules.is_on_disk && self.history.size().copied() > max_copied {
                 kept = Kept::Events;
             }
-            self.apply(change, Cursor { revision: self.revision, index }, &stamp, kept);
+            let at = Cursor { revision: self.revision, index };
+            if self.history.is_note(&change.key) {
+                self.add_note(change, at, stamp.account, kept);
+            } else {
+                self.apply(change, at, &stamp, kept);
+            }
         }
         if kept == Kept::Events {
             self.history.compact_changed(self.revision);
@@ -46,27 +52,51 @@ impl State {
         self.history.shrink(self.history_budget(), self.revision);
     }
 
-    fn apply(&mut self, Change { key, entry }: Change, at: Cursor, stamp: &EncodedStamp, kept: Kept) {
-        let old = self.entries.get(&key);
-        let old_lease = old.as_ref().map(|old| old.metadata().lease);
-        let old_account = old.as_ref().map_or(DEFAULT_ID, EntryRef::account);
-        let removed = old.as_ref().map_or(0, quota_bytes);
-        let (previous, previous_stamp) = old.filter(|_| kept == Kept::All).map(|old| self.history.keep(&old)).unzip();
-
-        self.entries.set(&key, entry.as_ref(), old_lease, stamp);
-        let added = entry.as_ref().map_or(0, stored_quota_bytes);
-        self.count_bytes(old_account, |bytes| deduct(bytes, removed));
-        // The state lists each account that was ever counted. Before version 4, an expiry has no stamp and adds none.
-        if entry.is_some() || !stamp.bytes.is_empty() {
-            self.count_bytes(stamp.account, |bytes| *bytes = bytes.saturating_add(added));
+    /// Applies the changes as the next revision, and discards the history.
+    pub(super) fn commit_unrecorded(&mut self, changes: Vec<Change>) {
+        self.revision = self.revision.saturating_add(1);
+        for change in changes {
+            self.write(&change, Kept::Nothing, &EncodedStamp::default());
         }
+        self.skip_to(self.revision);
+    }
 
+    fn apply(&mut self, change: Change, at: Cursor, stamp: &EncodedStamp, kept: Kept) {
+        let (previous, previous_stamp) = self.write(&change, kept, stamp).unzip();
+        let Change { key, entry } = change;
         if kept == Kept::Nothing {
             self.history.omit(&key, at, stamp.account);
         } else if self.rules().has_commands {
             let stamps = Stamps::new(&previous_stamp.unwrap_or_default(), if entry.is_none() { &stamp.bytes } else { &[] });
             self.history.push(Record { at, key, previous, stamps }, stamp.account, self.entries.map.as_ref());
         }
+    }
+
+    /// Changes the table and the counts. Returns the replaced entry with its stamp, if the history is to keep them.
+    fn write(&mut self, Change { key, entry }: &Change, kept: Kept, stamp: &EncodedStamp) -> Option<(Previous, Bytes)> {
+        let old = self.entries.get(key);
+        let old_lease = old.as_ref().map(|old| old.metadata().lease);
+        let old_account = old.as_ref().map_or(DEFAULT_ID, EntryRef::account);
+        let removed = old.as_ref().map_or(0, quota_bytes);
+        let replaced = old.filter(|_| kept == Kept::All).map(|old| self.history.keep(&old));
+
+        self.entries.set(key, entry.as_ref(), old_lease, stamp);
+        let added = entry.as_ref().map_or(0, stored_quota_bytes);
+        self.count_bytes(old_account, |bytes| deduct(bytes, removed));
+        // The state lists each account that was ever counted. Before version 4, an expiry has no stamp and adds none.
+        if entry.is_some() || !stamp.bytes.is_empty() {
+            self.count_bytes(stamp.account, |bytes| *bytes = bytes.saturating_add(added));
+        }
+        replaced
+    }
+
+    /// A note's record holds the note itself in place of a replaced entry.
+    fn add_note(&mut self, Change { key, entry }: Change, at: Cursor, account: AccountId, kept: Kept) {
+        if kept == Kept::Nothing {
+            return self.history.omit(&key, at, account);
+        }
+        let previous = entry.filter(|_| kept == Kept::All).map(Previous::InMemory);
+        self.history.push(Record { at, key, previous, stamps: Stamps::default() }, account, self.entries.map.as_ref());
     }
 
     fn history_budget(&self) -> Budget {

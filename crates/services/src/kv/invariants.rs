@@ -2,6 +2,7 @@
 
 use super::access::{AccountId, DEFAULT_ID};
 use super::bounds::Bounds;
+use super::bounds::FIRST_RESERVED_KEY;
 use super::register::row_bytes;
 use super::state::{State, quota_bytes};
 use super::table::{EntryRef, LeaseSize};
@@ -14,7 +15,8 @@ use std::sync::Arc;
 impl State {
     pub(super) fn check_invariants(&self) -> Checked {
         let work = Work::new(u64::MAX);
-        let entries: Vec<EntryRef<'_>> = self.entries.range(&Bounds::new(&[], &RangeEnd::Last), &work).collect();
+        let starts = [&[][..]].into_iter().chain(self.is_programs().then_some(FIRST_RESERVED_KEY));
+        let entries = Vec::from_iter(starts.flat_map(|start| self.entries.range(&Bounds::new(start, &RangeEnd::Last), &work)));
         ensure_equal("the number of entries", self.entries.len(), entries.len() as u64)?;
         ensure(entries.is_sorted_by(|one, next| one.key() < next.key()), "each key has one entry")?;
         for metadata in entries.iter().map(EntryRef::metadata) {

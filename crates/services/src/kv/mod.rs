@@ -41,6 +41,8 @@ mod limits;
 mod lock;
 mod model;
 mod planned_writes;
+#[doc(hidden)]
+pub mod program;
 mod quotas;
 mod refusal;
 mod register;
@@ -91,7 +93,8 @@ pub use limits::max_command_value_bytes;
 pub use lock::{Standing, Ticket};
 pub use model::{Model, Surroundings};
 #[doc(hidden)]
-pub use planned_writes::{EntryTotals, PlannedWrites};
+pub use planned_writes::PlannedWrites;
+pub use program::{EmittedEvent, SettledCall, Timer};
 pub use refusal::Refusal;
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};

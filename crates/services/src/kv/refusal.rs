@@ -129,6 +129,7 @@ released_texts! {
         number of such requests",
     Denied(Program) => "permission denied: these keys are a program's state, which only its calls change. The number of such requests",
     Denied(NotMigrated) => "permission denied: the program's state is not in the store. The number of such requests",
+    Denied(NotLoaded) => "permission denied: the cluster lacks the state from which it starts. The number of such requests",
 }
 
 /// A refusal with the value of its limit. It converts to the error of a command or of an operation.

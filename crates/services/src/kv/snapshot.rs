@@ -176,7 +176,8 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         state.leases = leases.map_err(|reason| refuse(layout.leases, reason))?;
         state.paused_until = version_4.as_ref().map_or(0, |added| added.paused_until);
         let catalogue = version_4.map(|added| added.history);
-        let history = History::restore(version_2.history, catalogue, &history_chunks, version.rules().is_on_disk);
+        let history =
+            History::restore(version_2.history, catalogue, &history_chunks, version.rules().is_on_disk, storage.is_programs);
         state.history = history.map_err(|reason| refuse(layout.history, reason))?;
         state.history.purged = version_6.purged;
         state.spare = version_6.spare;

@@ -52,7 +52,7 @@ pub(super) struct State {
     pub entry_bytes: u64,
     /// The part of those bytes that counts against each account. The rest are the default account's.
     pub account_bytes: BTreeMap<AccountId, u64>,
-    /// Whether an unfinished import has written all entries.
+    /// Whether an unfinished import has written all entries, or a program's first state is incomplete.
     pub is_importing: bool,
     /// Whether the revision has changed since the last call of `changed_chunks`.
     pub is_revised: bool,
@@ -106,6 +106,11 @@ impl State {
 
     pub fn rules(&self) -> Rules {
         self.version.rules()
+    }
+
+    /// Whether it is a program's state.
+    pub const fn is_programs(&self) -> bool {
+        self.history.is_programs
     }
 
     /// Switches to `version` if it is a later one. The entries and revisions stay, and the history starts at the switch from version 1.

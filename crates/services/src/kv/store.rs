@@ -50,8 +50,6 @@ pub struct KeyValueStore {
     limits: Limits,
     storage: Storage,
     state: State,
-    /// Whether it holds a program's state.
-    is_programs: bool,
     /// The client and batch of the last operation. It is not part of the state, because snapshots are taken between batches.
     running: Option<(ClientId, SequenceNumber)>,
     /// The result bytes computed for refused operations since `running` last changed (R19).
@@ -81,9 +79,8 @@ impl KeyValueStore {
         state.is_revised = true;
         Self {
             limits: Limits::new(limits),
-            storage: Storage { sizes, chunks: Arc::new(MemoryChunks), keeps_short_values: false },
+            storage: Storage { sizes, chunks: Arc::new(MemoryChunks), is_programs: false },
             state,
-            is_programs: false,
             running: None,
             wasted: 0,
             batch_budget: BatchBudget::default(),

@@ -45,7 +45,7 @@ impl LedgerProgram {
 
 impl Launcher for LedgerProgram {
     fn start_worker(&self, service: &str, _wake: Wake) -> Box<dyn Worker> {
-        let hello = Hello { protocol: 1, service: service.to_owned(), version: 1, build: None };
+        let hello = Hello { protocol: 1, service: service.to_owned(), version: 1, build: None, upgrade: false };
         let first = if self.defect == Some(Defect::DoesNotStart) { Event::FailedToStart } else { Event::Started(hello) };
         Box::new(LedgerWorker { program: *self, next: Some((Duration::ZERO, first)), ..LedgerWorker::default() })
     }

@@ -17,6 +17,7 @@ const MAX_CALLERS: usize = 4;
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let mut findings = not_running(observed);
     findings.extend(not_migrated(observed));
+    findings.extend(not_loaded(observed));
     findings.extend(different_builds(observed));
     let incidents = credible_incidents(observed);
     for is_refused in [true, false] {
@@ -50,6 +51,13 @@ fn not_migrated(observed: &Observation) -> Option<Finding> {
         false => "Once all replicas are upgraded, run pbft change version --protocol-version 4, and then pbft change call-time 5s",
     };
     (inline >= observed.genesis.weak_quorum()).then(|| Finding::warning("NotMigrated", None, message, action))
+}
+
+fn not_loaded(observed: &Observation) -> Option<Finding> {
+    let waiting = observed.programs.values().filter(|program| program.call_millis.is_some() && program.state_version.is_none());
+    let message = "the cluster lacks the state from which it starts, so it refuses all calls".to_owned();
+    let action = "Run pbft service load FILE with a client's home";
+    (waiting.count() >= observed.genesis.weak_quorum()).then(|| Finding::critical("NotLoaded", None, message, action))
 }
 
 fn different_builds(observed: &Observation) -> Option<Finding> {
@@ -115,7 +123,13 @@ mod tests {
     use pbft_message::round::Failure;
 
     fn status(build: &str, incidents: &[Incident]) -> ProgramStatus {
-        ProgramStatus { version: Some(1), build: Some(build.to_owned()), call_millis: Some(5000), incidents: incidents.to_vec() }
+        ProgramStatus {
+            version: Some(1),
+            build: Some(build.to_owned()),
+            call_millis: Some(5000),
+            state_version: Some(1),
+            incidents: incidents.to_vec(),
+        }
     }
 
     fn incident(is_refused: bool, claims: &[(u32, Claim)]) -> Incident {
@@ -135,7 +149,7 @@ mod tests {
         let forged = [incident(true, &[(0, Claim::Other(1)), (2, Claim::Other(2))])];
         let [quiet, witness, liar] = [&[][..], &real, &forged].map(|incidents| status("a", incidents));
         assert_eq!(messages([quiet.clone(), quiet.clone(), quiet.clone(), liar.clone()]), [""; 0]);
-        let expected = "round 7 refused a call of another client (replica 0: too slow; replica 1: too slow)";
+        let expected = "round 7 refused a call of another client or a timer (replica 0: too slow; replica 1: too slow)";
         assert_eq!(messages([witness.clone(), witness, quiet, liar]), [expected]);
     }
 
@@ -144,7 +158,7 @@ mod tests {
         let own = [incident(false, &[(0, Claim::Confirmed), (1, Claim::Confirmed), (3, Claim::Other(1))])];
         let expected = [
             "the replicas run different builds of the program: build a at replicas 0, 1 and 2; build b\\n at replica 3",
-            "the replicas differ on round 7, with calls of another client (replica 3: unconfirmed outcome 1)",
+            "the replicas differ on round 7, with calls of another client or a timer (replica 3: unconfirmed outcome 1)",
         ];
         assert_eq!(messages([status("a", &[]), status("a", &[]), status("a", &[]), status("b\n", &own)]), expected);
     }

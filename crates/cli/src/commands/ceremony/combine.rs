@@ -7,6 +7,7 @@ use pbft_admin::ceremony::profile::Profile;
 use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_admin::ceremony::{Card, CardError, ClusterFile, parse_name};
 use pbft_admin::options::{ServiceArguments, profile_parser};
+use pbft_kv::state_file::FirstState;
 use pbft_message::ROUNDS_PROTOCOL;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
@@ -31,7 +32,7 @@ pub struct Combine {
     /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
     #[arg(long, value_name = "HOME")]
     #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "open", "test_network", "quota_bytes", "protocol_version"])]
-    #[arg(conflicts_with = "service")]
+    #[arg(conflicts_with_all = ["service", "state"])]
     join: Option<PathBuf>,
     /// The cluster's name.
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
@@ -55,6 +56,9 @@ pub struct Combine {
     #[arg(long, value_name = "NAME|COMMAND", default_value = kv::NAME)]
     #[arg(help = format!("{} The file gets only the service's name", pbft_node::built_in::choice_help()))]
     service: String,
+    /// Start the program from this file of JSON lines. The cluster file gets its digest, and `pbft service load` sends it later.
+    #[arg(long, value_name = "FILE", requires = "service")]
+    state: Option<PathBuf>,
     #[command(flatten)]
     service_options: ServiceArguments,
     /// The file to write. It replaces only another cluster file.
@@ -68,6 +72,9 @@ impl Combine {
     pub fn run(self) -> ExitCode {
         self.format.format.end(self.combine().map(|file| (summary::Output::of(&file), ExitCode::Yes)), |output| {
             output.print();
+            if let Some(state) = &self.state {
+                print_text(&format!("Once the cluster runs, load its state with: pbft service load {}", escape_path(state)));
+            }
             print_text(&format!("Send {} to every organisation, for pbft ceremony adopt.", escape_path(&self.output)));
         })
     }
@@ -82,7 +89,14 @@ impl Combine {
                 cards.add_to(&mut file);
                 file
             }
-            None => cards.found(self.founding()?)?,
+            None => {
+                let mut founding = self.founding()?;
+                let state = self.state.as_deref().map(|path| FirstState::read(path, &founding.service)).transpose()?;
+                founding.service_options.first_state = state.as_ref().map(|state| (state.digest, state.version));
+                let file = cards.found(founding)?;
+                state.map(|state| state.check_fits(file.genesis())).transpose()?;
+                file
+            }
         };
         file.write(&self.output)?;
         Ok(file)

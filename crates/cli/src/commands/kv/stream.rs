@@ -4,7 +4,7 @@ use super::text::line;
 use pbft_os::command::output::record_write_error;
 use pbft_services::kv::Entry;
 use pbft_text::escape_json;
-use serde_json::Value;
+use serde::Serialize;
 use std::io::{IsTerminal, Write, stdout};
 use tokio::task::spawn_blocking;
 
@@ -30,8 +30,8 @@ impl Lines {
         self.push(text.as_bytes());
     }
 
-    pub fn json(&mut self, document: &Value) {
-        self.text(&escape_json(&document.to_string()));
+    pub fn json(&mut self, document: &impl Serialize) {
+        self.text(&escape_json(&serde_json::to_string(document).unwrap_or_default()));
     }
 
     pub fn key(&mut self, key: &[u8]) {

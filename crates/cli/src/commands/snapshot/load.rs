@@ -1,5 +1,6 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
+use super::replay::{replay, scratch_directory};
 use crate::commands::fetch_options::FetchOptions;
 use crate::commands::import::copy_failure;
 use crate::commands::kv::{require_data_access, store_failure};
@@ -8,16 +9,11 @@ use pbft_client::Client;
 use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_gateway::import::load::{self, LoadError, LoadOptions, Loaded};
 use pbft_kv::Store;
-use pbft_message::{Authenticator, Epoch, Genesis};
+use pbft_message::Genesis;
+use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{print_stderr, print_text};
-use pbft_os::{ExitCode, TemporaryDirectory};
-use pbft_protocol::execution::saved_hand_offs;
-use pbft_recovery::data::chunk_files;
-use pbft_recovery::snapshot::{check_epoch, open};
-use pbft_replica::replay_backup;
 use pbft_services::kv::{KeyValueStore, is_store};
-use pbft_storage::ChunkFiles;
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -69,9 +65,9 @@ impl Load {
     fn load(&self) -> Result<Output, Failure> {
         let trust = Trust::read(Some(&self.genesis), Some(&self.client.home), self.min_epoch)?;
         let lost = trust.known().head().genesis();
-        let scratch = TemporaryDirectory::create(&std::env::temp_dir());
-        let scratch = scratch.map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
-        let store = self.replay(&trust, chunk_files(scratch.path())?.as_ref())?;
+        require_store(lost)?;
+        let scratch = scratch_directory()?;
+        let store = replay(&self.file, &self.fetch, &trust, self.min_epoch, scratch.path(), KeyValueStore::new(&lost.service))?;
         let options = LoadOptions {
             drop_protection: self.drop_protection,
             without_register: self.without_register,
@@ -79,19 +75,6 @@ impl Load {
         };
         let load = load::Load::new(store, &lost.service, options).map_err(offline_failure)?;
         self.client.run(|cluster| copy(cluster, load))
-    }
-
-    /// Verifies the backup, and returns the store as it was after the backup's last batch. Its large chunks go to `files`.
-    fn replay(&self, trust: &Trust, files: Option<&ChunkFiles>) -> Result<KeyValueStore, Failure> {
-        let lost = trust.known().head().genesis();
-        require_store(lost)?;
-        let backup = self.fetch.local(&self.file, lost.cluster_id(), &std::env::temp_dir())?;
-        // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
-        let file = open(backup.as_ref())?.unpacking_into(files);
-        check_epoch(&saved_hand_offs(file.header()), trust.known(), self.min_epoch.map(Epoch))?;
-        let authenticator = Authenticator::new(lost.clone()).with_chain(trust.known().clone());
-        let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &authenticator);
-        Ok(replayed.map_err(pbft_recovery::Error::from)?)
     }
 }
 

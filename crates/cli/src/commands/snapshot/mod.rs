@@ -1,10 +1,12 @@
 //! `pbft snapshot`: saves, verifies and restores backups of a replica's state.
 
 mod load;
+mod replay;
 mod restore;
 mod save;
 mod verify;
 
+pub use replay::{replay, scratch_directory};
 pub use save::{replica_in, service_of};
 
 use pbft_os::ExitCode;

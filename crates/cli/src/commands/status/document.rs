@@ -66,6 +66,8 @@ pub struct Program {
     pub build: Option<String>,
     /// The time limit of a call. `None` if the cluster has not migrated to rounds.
     pub call_time_ms: Option<u64>,
+    /// The version of the service that the cluster runs.
+    pub state_version: Option<u32>,
 }
 
 /// A replica's unverified report.
@@ -116,6 +118,7 @@ impl StatusDocument {
                 version: program.version,
                 build: program.build.clone(),
                 call_time_ms: program.call_millis,
+                state_version: program.state_version,
             }),
         };
         Self {

@@ -76,6 +76,9 @@ fn show(document: &StatusDocument) {
     for millis in call_times {
         print_text(&format!("a call may take {:?}", Duration::from_millis(millis)));
     }
+    for version in BTreeSet::from_iter(document.replicas.iter().filter_map(|status| status.program.as_ref()?.state_version)) {
+        print_text(&format!("the service runs at version {version}"));
+    }
     for build in &document.builds {
         print_text(&format!("the program has {build}"));
     }

@@ -35,10 +35,10 @@ fn a_call_gets_its_result_or_refusal_despite_a_liar() {
 fn receipts_and_the_status_of_a_request_show_text() {
     let network = ledger_network(None);
     let refused = network.line("call steal --receipt refused --json").json();
-    network.succeed("call total --read --receipt read");
+    network.succeed("call balance --read --receipt read");
     let verify = |file: &str| network.line(&format!("receipt verify {file}")).text().to_owned();
     assert_contains(verify("refused"), "  request: call \"steal\"\n  result:  refused: \"unknown operation\"\n");
-    assert_contains(verify("read"), "  request: read \"total\"\n  result:  \"0\"\n");
+    assert_contains(verify("read"), "  request: read \"balance\"\n  result:  \"0\"\n");
 
     let script = format!("python3 '{}' refused --genesis net/genesis.toml", path(&checkout().join("deploy/verify_receipt.py")));
     assert_contains(network.shell().script(&script), "operation 1: call 'steal': refused with 'unknown operation'");

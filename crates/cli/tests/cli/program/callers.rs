@@ -48,7 +48,12 @@ impl Listeners {
 
     /// Returns the status, and the result or the error's message.
     fn call(&self, caller: Caller, key: &str, body: &str) -> String {
+        self.call_with(&[], caller, key, body)
+    }
+
+    fn call_with(&self, options: &[&str], caller: Caller, key: &str, body: &str) -> String {
         let mut curl = Command::new("curl");
+        curl.args(options);
         curl.args(["--silent", "--show-error", "--noproxy", "*", "--write-out", "%{http_code}"]);
         curl.args(["--header", &format!("Idempotency-Key: {key}"), "--data", body]);
         match caller {
@@ -78,7 +83,7 @@ fn outside_test_networks_only_authenticated_callers_call_and_each_has_its_own_ke
     let balance = || network.json(&["call", "--read", "balance bob"]).1["result"].clone();
 
     let refusal = "401 \"pbft: calls need an authenticated caller";
-    for body in [PAY, r#"{"operation": "total", "read": true}"#] {
+    for body in [PAY, r#"{"operation": "balance", "read": true}"#] {
         assert_contains(gateway.call(Caller::Anonymous, "order-17", body), refusal);
     }
     assert_eq!(gateway.plain.request("POST /v3/kv/range HTTP/1.1", r#"{"key": "YQ=="}"#).0, 401);
@@ -107,9 +112,11 @@ fn outside_test_networks_only_authenticated_callers_call_and_each_has_its_own_ke
     // Each of these may be a renewal or another caller, so it is neither told "paid" nor charged again.
     for name in ["shop-of-second", "nameless-too"] {
         let said = gateway.call(Caller::With(name), "order-17", PAY);
-        assert!(said.starts_with("400 ") && said.contains("another certificate that has the same names"), "{said}");
+        assert!(said.starts_with("422 ") && said.contains("another certificate that has the same names"), "{said}");
         assert_eq!(gateway.call(Caller::With(name), name, PAY), "200 \"paid\"");
     }
+    // A proxy may pass on a header that is no token. The caller is still the certificate's user.
+    assert_eq!(gateway.call_with(&["--header", "Authorization: x"], Caller::With("alice"), "order-17", PAY), "200 \"paid\"");
     assert_eq!(balance(), "45");
 }
 
@@ -133,6 +140,6 @@ fn the_keys_that_release_0_1_5_recorded_are_honoured() {
     ] {
         assert_eq!(gateway.call(caller, key, PAY), "200 \"paid\"", "{caller:?}");
         let other_call = gateway.call(caller, key, r#"{"operation": "pay bob 6"}"#);
-        assert_eq!(other_call, "400 \"pbft: this Idempotency-Key was used for another call\"", "{caller:?}");
+        assert_eq!(other_call, "422 \"pbft: this Idempotency-Key was used for another call\"", "{caller:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Tests the gateway's `POST /v1/call`.
 
-use super::ledger_network;
+use super::{ledger, ledger_network};
 use crate::gateway::http::Gateway;
 use crate::gateway::{CA, CERTIFICATE, KEY};
 use crate::harness::{Network, assert_contains, command, eventually, is_installed, path};
@@ -25,7 +25,10 @@ fn start_with(network: &Network, timeout: &str, options: &[&str]) -> Gateway {
 
 fn post(gateway: &Gateway, headers: &str, body: Value) -> (u16, Value) {
     let (status, body) = gateway.request(&format!("POST /v1/call HTTP/1.1{headers}"), &body.to_string());
-    (status, serde_json::from_str(&body).unwrap())
+    let mut body: serde_json::Map<String, Value> = serde_json::from_str(&body).unwrap();
+    // tests/application checks the number.
+    body.remove("number");
+    (status, body.into())
 }
 
 fn once(gateway: &Gateway, key: &str, operation: &str) -> (u16, Value) {
@@ -46,9 +49,9 @@ fn the_gateway_runs_valid_calls_and_refuses_the_others() {
 fn the_gateway_answers_calls_under_its_guards(network: &Network) {
     let gateway = start(network, "60s");
     let call = |body| post(&gateway, "", body);
-    assert_eq!(call(json!({ "operation": "open" })), done("1000"));
-    assert_eq!(call(json!({ "operation_base64": "dG90YWw=", "read": true })), done("1000"));
-    assert_eq!(call(json!({ "operation": "steal" })), (200, json!({ "ok": false, "refused": "unknown operation" })));
+    assert_eq!(once(&gateway, "first", "open"), done("1000"));
+    assert_eq!(call(json!({ "operation_base64": "YmFsYW5jZQ==", "read": true })), done("1000"));
+    assert_eq!(once(&gateway, "second", "steal"), (200, json!({ "ok": false, "refused": "unknown operation" })));
     assert_eq!([json!({}), json!({ "operation": "open", "raed": true })].map(|body| call(body).0), [400, 400]);
     assert_eq!(post(&gateway, "\r\nOrigin: http://page.test", json!({ "operation": "open" })).0, 403);
     assert_contains(gateway.error("kv/put", r#"{"key": "YQ=="}"#), "403 7 ");
@@ -90,12 +93,12 @@ fn a_call_runs_as_it_was_written_or_is_refused_with_the_cause(network: &Network)
     let mut chunked = gateway.connect();
     let chunk = format!("{:x}\r\n{pay}\r\n", pay.len());
     write!(chunked, "POST /v1/call HTTP/1.1\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n{chunk}").unwrap();
-    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob" })), done("0"));
+    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob", "read": true })), done("0"));
     write!(chunked, "{chunk}0\r\n\r\n").unwrap();
     assert_contains(io::read_to_string(chunked).unwrap(), "trailing characters");
 
-    assert_eq!(gateway.request("POST /v1/call HTTP/1.1", &format!("\u{feff} {pay}\r\n")).0, 200);
-    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob" })), done("5"));
+    assert_eq!(gateway.request("POST /v1/call HTTP/1.1\r\nIdempotency-Key: third", &format!("\u{feff} {pay}\r\n")).0, 200);
+    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob", "read": true })), done("5"));
 
     let message =
         "pbft: the call is too large: its JSON may have 1572864 bytes, unless the gateway's --max-request-bytes is raised";
@@ -135,14 +138,14 @@ fn calls_over_tls_need_a_trusted_certificate_and_each_caller_has_its_own_keys() 
     assert_eq!(balance(), "0");
 
     for (caller, expected) in [("sha512", "5"), ("sha512", "5"), ("from-p521", "10")] {
-        assert_eq!(pay(Some(&kind(caller))), r#"{"ok":true,"result":"paid"} 200"#);
+        assert_contains(pay(Some(&kind(caller))), r#""result":"paid""#);
         assert_eq!(balance(), expected);
     }
 }
 
 #[test]
 #[ignore = "a long scenario"]
-fn keyed_calls_beyond_the_window_all_run_once_beside_other_calls() {
+fn keyed_calls_beyond_the_window_all_run_once() {
     let network = ledger_network(None);
     network.succeed("call open");
     let gateway = &start(&network, "60s");
@@ -150,16 +153,16 @@ fn keyed_calls_beyond_the_window_all_run_once_beside_other_calls() {
         for number in 0..300 {
             scope.spawn(move || {
                 assert_eq!(once(gateway, &number.to_string(), "pay bob 1"), done("paid"));
-                assert_eq!(post(gateway, "", json!({ "operation": "pay bob 1" })), done("paid"));
+                assert_eq!(once(gateway, &number.to_string(), "pay bob 1"), done("paid"));
             });
         }
     });
-    assert_eq!(post(gateway, "", json!({ "operation": "balance bob" })), done("600"));
+    assert_eq!(post(gateway, "", json!({ "operation": "balance bob", "read": true })), done("300"));
 }
 
 #[test]
-fn retries_with_a_key_run_once_also_concurrently_and_after_a_restart() {
-    let network = ledger_network(None);
+fn keys_on_disk_hold_for_concurrent_retries_after_a_restart_and_after_the_migration() {
+    let network = Network::start_with(None, &["--service", &ledger(), "--protocol-version", "3"]);
     let mut gateway = start(&network, "60s");
     assert_eq!(once(&gateway, "a", "open"), done("1000"));
     thread::scope(|scope| {
@@ -168,7 +171,7 @@ fn retries_with_a_key_run_once_also_concurrently_and_after_a_restart() {
         }
     });
     let (status, error) = once(&gateway, "b", "pay bob 6");
-    assert_eq!((status, &error["message"]), (400, &json!("pbft: this Idempotency-Key was used for another call")));
+    assert_eq!((status, &error["message"]), (422, &json!("pbft: this Idempotency-Key was used for another call")));
     gateway.process.signal(Signal::KILL).unwrap();
     gateway.process.wait().unwrap();
 
@@ -178,8 +181,14 @@ fn retries_with_a_key_run_once_also_concurrently_and_after_a_restart() {
     fs::write(&file, &records[..records.len() - 3]).unwrap();
     let gateway = start(&network, "60s");
     assert_eq!(once(&gateway, "b", "pay bob 5"), done("paid"));
-    assert_eq!(once(&gateway, "b", "pay bob 6").0, 400);
-    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob" })), done("5"));
+    assert_eq!(once(&gateway, "b", "pay bob 6").0, 422);
+
+    network.succeed("change version --protocol-version 4 --home net/operator");
+    network.succeed("change call-time 5s --home net/operator");
+    let records = fs::read(&file).unwrap();
+    assert_eq!(["b", "c", "c"].map(|key| once(&gateway, key, "pay bob 5")), [done("paid"), done("paid"), done("paid")]);
+    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob", "read": true })), done("10"));
+    assert_eq!(fs::read(&file).unwrap(), records);
 }
 
 #[test]
@@ -193,7 +202,8 @@ fn a_retry_after_an_unknown_outcome_runs_once() {
     assert_eq!(once(&gateway, "a", "pay bob 5").0, 504);
     network.restart(2);
     network.restart(3);
-    let answer = eventually("an answer", || Some(once(&gateway, "a", "pay bob 5")).filter(|(status, _)| *status < 503));
+    let answer =
+        eventually("an answer", || Some(once(&gateway, "a", "pay bob 5")).filter(|(status, _)| *status != 409 && *status < 503));
     assert_eq!(answer, done("paid"));
     assert_eq!(network.json(&["call", "balance bob"]).1["result"], "5");
 }

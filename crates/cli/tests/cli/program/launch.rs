@@ -206,6 +206,6 @@ fn killing_everything_loses_no_accepted_call_and_runs_none_twice() {
     network.restart_all();
     paid.extend(results);
     assert_eq!(paid, vec![b"paid".to_vec(); PAYMENTS]);
-    let balances = ["balance bob", "balance", "total"].map(|operation| call(&network.client(), operation));
-    assert_eq!(balances, ["200", "800", "1000"]);
+    let balances = ["balance bob", "balance"].map(|operation| call(&network.client(), operation));
+    assert_eq!(balances, ["200", "800"]);
 }

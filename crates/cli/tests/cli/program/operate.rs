@@ -94,9 +94,9 @@ fn a_new_home_keeps_the_command_or_asks_for_one_and_a_read_only_client_only_read
     assert_eq!(call(&network, "open"), "1000");
     network.redirect("keygen --output reader --join net/client-0", "reader.toml");
     network.succeed(&format!("client add --role read reader.toml {AS_OPERATOR}"));
-    assert_eq!(network.succeed("call --read total --home reader")["result"], "1000");
+    assert_eq!(network.succeed("call --read balance --home reader")["result"], "0");
     assert_ne!(network.line("call open --home reader").code, 0);
-    assert_eq!(call(&network, "total"), "1000");
+    assert_eq!(call(&network, "balance"), "1000");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     assert_eq!([call(&network, "burn 2"), call(&network, "balance")], ["burnt", "997"]);
     assert_eq!(call(&network, &format!("pay {} 1", "x".repeat(1024))), "the state would exceed its quota");
 
-    network.succeed("call total --receipt receipt");
+    network.succeed("call balance --receipt receipt");
     let verifier = checkout().join("deploy/verify_receipt.py");
     network.shell().script(&format!("python3 '{}' receipt --genesis successor/genesis.toml", verifier.display()));
     eventually("a backup of the successor", || (network.line("snapshot save new-0 second").code == 0).then_some(()));

@@ -56,7 +56,7 @@ fn last_check(report: &Value) -> (&str, &str) {
 
 #[test]
 fn the_ledger_passes_as_the_manual_shows() {
-    let outcome = test(&ledger(), "\u{feff}@alice open\r\n@alice pay @bob 5\r\n@bob pay @alice 6\r\ntotal\r\n", &[]);
+    let outcome = test(&ledger(), "\u{feff}@alice open\r\n@alice pay @bob 5\r\n@bob pay @alice 6\r\nbalance\r\n", &[]);
     let manual = include_str!("../../../../../docs/use/test-a-program.md");
     let shown: Vec<&str> = manual.lines().filter(|line| line.starts_with("ok  ")).collect();
     assert_eq!((outcome.code, outcome.text().lines().collect::<Vec<_>>()), (0, shown));
@@ -73,7 +73,7 @@ fn the_ledger_in_go_passes_and_runs_beside_a_liar() {
     let mut build = Command::new("go");
     build.args(["build", "-buildvcs=false", "-o", path(&program)]).current_dir(checkout().join("examples/ledger"));
     assert!(build.status().unwrap().success());
-    let checked = test(path(&program), "@alice open\n@alice pay @bob 5\n@bob pay @alice 6\ntotal\n", &[]);
+    let checked = test(path(&program), "@alice open\n@alice pay @bob 5\n@bob pay @alice 6\nbalance\n", &[]);
     assert_eq!(checked.code, 0, "{}", checked.text());
 
     let network = Network::start_with(Some("wrong-replier"), &["--service", path(&program)]);
@@ -81,7 +81,6 @@ fn the_ledger_in_go_passes_and_runs_beside_a_liar() {
     assert_eq!(network.json(&["call", "pay bob 5"]).1["result"], "paid");
     assert_eq!(network.json(&["call", "pay bob 5000"]).1["refused"], "insufficient funds");
     assert_eq!(network.succeed("call --read balance")["result"], "995");
-    assert_eq!(network.succeed("call total")["result"], "1000");
 }
 
 #[test]

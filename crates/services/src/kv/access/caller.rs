@@ -5,6 +5,8 @@ use super::policy::{Account, AccountId, Right};
 use super::sealed::{SealedFormat, SealedRanges};
 use super::users::Users;
 use super::writer::Writer;
+use crate::kv::bounds::FIRST_RESERVED_KEY;
+use crate::kv::program::{Audience, Origin};
 use crate::kv::work::{Task, Work};
 use crate::kv::{
     Action, AuthCommand, Compare, Condition, Denial, Expected, Login, Operand, Operation, Put, ROOT, RangeEnd, RoleCommand, Step,
@@ -31,6 +33,8 @@ pub(in crate::kv) struct Caller<'a> {
     pub sealed: &'a SealedRanges,
     /// The newest format in which it may write sealed values.
     pub sealed_format: SealedFormat,
+    /// Whether the store is a program's, whose reserved keys have readers of their own.
+    pub has_reserved_keys: bool,
 }
 
 impl<'a> Caller<'a> {
@@ -75,6 +79,18 @@ impl<'a> Caller<'a> {
 
     /// Checks a right on one key, whether or not that is guarded.
     pub fn check_key(&self, right: Right, key: &[u8], work: &Work) -> Result<(), Denial> {
+        if !self.has_reserved_keys {
+            return self.check_plain_key(right, key, work);
+        }
+        let reader = Origin { account: self.id, client: self.client, user: self.user.filter(|_| !self.is_root()) };
+        match Audience::of(key) {
+            Audience::ReadersOf(key) => self.check_plain_key(right, key, work),
+            Audience::ReadersOfAll(Some(caller)) if reader.owns(&caller) => Ok(()),
+            Audience::ReadersOfAll(_) => self.check_interval(right, &Interval::prefix(""), work),
+        }
+    }
+
+    fn check_plain_key(&self, right: Right, key: &[u8], work: &Work) -> Result<(), Denial> {
         self.account.keys_with(right).around(key).ok_or(Denial::Account)?;
         if self.is_root() { Ok(()) } else { self.granted_around(right, key, work).map(drop) }
     }
@@ -173,7 +189,8 @@ impl<'a> Caller<'a> {
             self.check_key(right, start, work)?;
             self.guarded.around(start).is_some()
         } else {
-            let keys = Interval::new(start, end);
+            let is_reserved = self.has_reserved_keys && start >= FIRST_RESERVED_KEY;
+            let keys = if is_reserved { Interval::prefix("") } else { Interval::new(start, end) };
             self.check_interval(right, &keys, work)?;
             self.guarded.overlaps(&keys)
         };

@@ -177,6 +177,7 @@ impl Access {
             append_only: &self.policy().append_only,
             sealed: &self.policy().sealed,
             sealed_format: SealedFormat::V1,
+            has_reserved_keys: false,
         })
     }
 

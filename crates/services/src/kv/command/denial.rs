@@ -27,4 +27,6 @@ pub enum Denial {
     Program,
     #[error("the program's state cannot be read before the cluster has migrated; its operators can run `pbft change call-time`")]
     NotMigrated,
+    #[error("the cluster lacks the state from which it starts; any client can send it with `pbft service load FILE`")]
+    NotLoaded,
 }

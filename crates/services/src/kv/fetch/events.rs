@@ -69,6 +69,10 @@ impl<'a> EventBuilder<'a> {
 
     pub fn build(&mut self, record: &Record, with_previous: bool) -> Event {
         let revision = record.at.revision;
+        if self.state.history.is_note(&record.key) {
+            let entry = record.previous.as_ref().map(|note| copy_of(&record.key, &note.as_entry()));
+            return Event { revision, key: (*record.key).into(), entry, previous: None, ends_revision: false };
+        }
         let entry = self.entry_at(&record.key, revision).map(|entry| copy_of(&record.key, &entry));
         let previous =
             record.previous.as_ref().filter(|_| with_previous).map(|previous| copy_of(&record.key, &previous.as_entry()));

@@ -1,7 +1,6 @@
 //! The history as part of a snapshot: its description in the header, and its chunks.
 
 use super::format::Format;
-use super::index::Index;
 use super::previous::Source;
 use super::queue::Queue;
 use super::segment::Segment;
@@ -84,8 +83,14 @@ impl History {
     }
 
     /// Rebuilds a history from the chunks of its slots. If `keeps_chunks`, the large values of full segments stay in them.
-    pub fn restore(extent: Extent, catalogue: Option<Catalogue>, chunks: &[Chunk], keeps_chunks: bool) -> Result<Self, String> {
-        let mut history = Self::default();
+    pub fn restore(
+        extent: Extent,
+        catalogue: Option<Catalogue>,
+        chunks: &[Chunk],
+        keeps_chunks: bool,
+        is_programs: bool,
+    ) -> Result<Self, String> {
+        let mut history = Self { is_programs, ..Self::default() };
         let read = match catalogue {
             Some(catalogue) => history.read_pool(catalogue, chunks),
             None => history.read_ring(extent, chunks),
@@ -99,7 +104,7 @@ impl History {
             return Err(error.to_string());
         }
         read.ok_or("a history segment is malformed")?;
-        history.index = Index::of(history.queues.iter().flat_map(Queue::iter));
+        history.index = history.build_index();
         history.slots.changed.clear();
         Ok(history)
     }

@@ -1,6 +1,5 @@
 //! Checks the history's sizes, positions, slots and index against its records.
 
-use super::index::Index;
 use super::queue::Queue;
 use super::record::{Record, Size};
 use super::state::History;
@@ -24,7 +23,7 @@ impl History {
         slots.extend(self.segments().map(|segment| segment.slot));
         ensure_equal("the used slots", self.slots.used(), slots.len() as u64)?;
         ensure(BTreeSet::from_iter(&slots).len() == slots.len(), "no two chunks of the history share a slot")?;
-        ensure(self.index == Index::of(records()), "the history's index lists exactly its records")
+        ensure(self.index == self.build_index(), "the history's index lists exactly its records")
     }
 }
 

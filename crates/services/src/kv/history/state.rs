@@ -14,6 +14,7 @@ use super::versions::Versions;
 use super::zones::{Floor, Zones};
 use crate::kv::access::AccountId;
 use crate::kv::bounds::Bounds;
+use crate::kv::program::is_note;
 use crate::kv::table::{EntryRef, MapTable};
 use crate::kv::{Cursor, KeyRange};
 use itertools::Itertools;
@@ -41,6 +42,8 @@ pub(in crate::kv) struct History {
     pub(super) dropped: DroppedKeys,
     pub discards: Discards,
     pub purged: PurgedRanges,
+    /// Whether it is that of a program's store, which has reserved keys.
+    pub is_programs: bool,
 }
 
 /// A change of a key, whose record may have been dropped.
@@ -62,6 +65,7 @@ impl Default for History {
             dropped: DroppedKeys::default(),
             discards: Discards::default(),
             purged: PurgedRanges::default(),
+            is_programs: false,
         }
     }
 }
@@ -70,6 +74,22 @@ impl History {
     /// The first failure to read a stored chunk.
     pub fn failure(&self) -> Option<&Error> {
         self.failure.get()
+    }
+
+    /// Whether the records of a key are notes. They are not in the index, so no read of a key or a range finds them.
+    pub fn is_note(&self, key: &[u8]) -> bool {
+        self.is_programs && is_note(key)
+    }
+
+    /// The index that belongs to the records.
+    pub(super) fn build_index(&self) -> Index {
+        Index::of(self.queues.iter().flat_map(Queue::iter).filter(|(record, _)| !self.is_note(&record.key)))
+    }
+
+    /// The notes of a revision that is still in the history, in order.
+    pub fn notes(&self, revision: u64) -> impl Iterator<Item = EntryRef<'_>> {
+        let records = self.records_from(Cursor::start_of(revision)).take_while(move |record| record.at.revision == revision);
+        records.filter(|record| self.is_note(&record.key)).filter_map(|record| record.previous.as_ref().map(Previous::as_entry))
     }
 
     pub const fn zones(&self) -> &Zones {
@@ -147,10 +167,13 @@ impl History {
     /// Adds the record of an account's change. A segment that is full goes to the store of `map`, if there is one.
     pub fn push(&mut self, record: Record, account: AccountId, map: Option<&MapTable>) {
         let format = if self.has_zones() { Format::ValuesLast } else { Format::Interleaved };
+        let is_note = self.is_note(&record.key);
         let Some(queue) = self.queues.get_mut(self.zones.queue_of(&record.key)) else { return };
         let size = record.size();
         self.size = self.size.plus(size);
-        self.index.insert(&record, queue.end);
+        if !is_note {
+            self.index.insert(&record, queue.end);
+        }
         self.discards.count_record(account, size.total, self.size.total);
 
         let limit = segment_limit(queue, format, map);
@@ -206,12 +229,12 @@ impl History {
         bounds: &Bounds<'_>,
         revision: u64,
     ) -> impl Iterator<Item = (&'a [u8], Option<Option<EntryRef<'a>>>)> + use<'a> {
-        self.index.range(bounds).map(move |(key, versions)| (key, self.first_after(versions, revision)))
+        self.index.range(&bounds.visible(self.is_programs)).map(move |(key, versions)| (key, self.first_after(versions, revision)))
     }
 
     /// The key that follows the first `n` keys of a range that have records.
     pub fn nth_key(&self, bounds: &Bounds<'_>, n: usize) -> Option<&[u8]> {
-        self.index.range(bounds).nth(n).map(|(key, _)| key)
+        self.index.range(&bounds.visible(self.is_programs)).nth(n).map(|(key, _)| key)
     }
 
     /// The first revision, from `revision` on, that may change a range. It is exact if at most `max_keys` of its keys have records.

@@ -55,10 +55,13 @@ impl KeyValueStore {
 
     fn try_edit_policy(&mut self, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
         let edits: Vec<PolicyEdit> = match Founders::decode(edits).filter(|_| self.state.rules().has_founders) {
-            Some(founders) => founding_edits(&founders, self.state.quota, self.is_programs).or(Err(PolicyRefusal::Edits))?,
+            Some(founders) => {
+                founding_edits(&founders, self.state.quota, self.state.is_programs()).or(Err(PolicyRefusal::Edits))?
+            }
             None => codec::decode(edits).or(Err(PolicyRefusal::Edits))?,
         };
-        if edits.iter().any(|edit| edit.first_store_version() > self.state.version as u32 || !edit.suits(self.is_programs)) {
+        if edits.iter().any(|edit| edit.first_store_version() > self.state.version as u32 || !edit.suits(self.state.is_programs()))
+        {
             return Err(PolicyRefusal::Edits);
         }
         let before = self.state.access.policy();

@@ -14,6 +14,7 @@ impl State {
     pub(super) fn member(&self, client: ClientId) -> Result<Caller<'_>, Denial> {
         let mut member = self.access.member(client)?;
         member.sealed_format = SealedFormat::newest_under(self.rules());
+        member.has_reserved_keys = self.is_programs();
         Ok(member)
     }
 
@@ -27,6 +28,9 @@ impl State {
         let member = self.member(client)?;
         match command {
             _ if self.access.is_open() => Ok(member),
+            Command::Action(_) | Command::Transaction(_) if self.is_programs() && self.is_importing => {
+                Err(Denial::NotLoaded.into())
+            }
             _ if command.reads_only_policy() => Ok(member),
             Command::Status | Command::Rights | Command::Zones => Ok(member),
             Command::Auth(AuthCommand::Credentials(_)) => member.user.map_or(Ok(member), |_| Err(Denial::User.into())),

@@ -91,7 +91,7 @@ impl KeyValueStore {
         let floor = self.state.history.floor_of(&question.keys);
         let is_whole = question.from.revision > floor.compacted
             || (question.from.revision >= floor.oldest_event && question.compacted >= floor.compacted);
-        if !self.state.rules().has_commands || !is_whole || rights != question.rights {
+        if !self.state.rules().has_commands || self.state.is_programs() || !is_whole || rights != question.rights {
             return None;
         }
         let reader = feed_reader(self.state.access.member(client).ok()?)?;

@@ -19,7 +19,8 @@ impl KeyValueStore {
         }
         let access = &self.state.access;
         let member = access.member(client).ok();
-        let has_events = self.state.rules().has_commands && (member.is_some() || access.is_open());
+        // The releases that ask in this way cannot read a program's state.
+        let has_events = self.state.rules().has_commands && !self.state.is_programs() && (member.is_some() || access.is_open());
         match codec::decode(question) {
             // A gateway that sends this query does not know about users, so it gets only what needs no login.
             Ok(Query::Events(cursor)) if has_events => self.events(cursor, member.and_then(|member| member.log_in(None).ok())),

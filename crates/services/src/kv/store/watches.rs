@@ -81,7 +81,7 @@ impl KeyValueStore {
         if self.state.access.is_open() {
             return Some(Reader::Anyone);
         }
-        let member = self.state.access.member(client).ok()?;
+        let member = self.state.member(client).ok()?;
         Some(feed_reader(member).map_or(Reader::Nobody, Reader::Member))
     }
 }

@@ -6,6 +6,7 @@
 //! | 1, a lease | the number of the lease's keys, and their total length | |
 //! | 1, a lease, a key | | |
 //! | 2, the key of a row of the register | an account | the row's value |
+//! | 3, the key of a row of a program's executor | a short value | a longer one |
 //!
 //! A program's store keeps a short value and its stamp in the metadata instead, before the stamp's length, so that a lookup reads it.
 //! Other stores do not, because a purge (R39) erases values only from the log.
@@ -29,6 +30,7 @@ use std::sync::{Arc, OnceLock};
 const ENTRY_PREFIX: u8 = 0;
 const LEASE_PREFIX: u8 = 1;
 const REGISTER_PREFIX: u8 = 2;
+const EXECUTOR_PREFIX: u8 = 3;
 /// Enough space for most keys.
 const USUAL_KEY_BYTES: usize = 128;
 /// The longest value and stamp in the index. Compaction rewrites the index many times, which for more bytes costs more than a read.
@@ -39,13 +41,14 @@ const MAX_SHORT_RECORD_BYTES: usize = 112;
 pub(in crate::kv) struct Storage {
     pub sizes: Sizes,
     pub chunks: Arc<dyn ChunkStore>,
-    pub keeps_short_values: bool,
+    /// Whether the store holds a program's state.
+    pub is_programs: bool,
 }
 
 #[derive(Debug)]
 pub(in crate::kv) struct MapTable {
     map: ChunkMap,
-    keeps_short_values: bool,
+    is_programs: bool,
     /// The number of entries. The map has further keys for the leases and the register.
     entries: u64,
     /// A lease that is losing its keys, and its size. That is written once at the end, instead of for each key.
@@ -162,7 +165,7 @@ impl MapTable {
     }
 
     const fn of(map: ChunkMap, storage: &Storage, entries: u64) -> Self {
-        Self { map, keeps_short_values: storage.keeps_short_values, entries, ending: None, failure: OnceLock::new() }
+        Self { map, is_programs: storage.is_programs, entries, ending: None, failure: OnceLock::new() }
     }
 
     /// The place where new chunks are kept.
@@ -201,6 +204,7 @@ impl MapTable {
     }
 
     pub fn range<'a>(&'a self, bounds: &Bounds<'_>, work: &'a Work) -> impl Iterator<Item = MapEntry<'a>> + use<'a> {
+        let bounds = bounds.visible(self.is_programs);
         let (start, end) = bounds.half_open();
         let end = end.map_or_else(|| vec![LEASE_PREFIX], |end| entry_key(&end));
         self.scan(&entry_key(start), Some(end), work).map(|entry| MapEntry { table: self, entry })
@@ -252,11 +256,40 @@ impl MapTable {
         end: Option<&[u8]>,
         work: &'a Work,
     ) -> impl Iterator<Item = RegisterRow<'a>> + use<'a> {
-        self.scan(&register_key(start), end.map(register_key), work).map(|entry| RegisterRow { table: self, entry })
+        let end = end.map_or_else(|| vec![EXECUTOR_PREFIX], register_key);
+        self.scan(&register_key(start), Some(end), work).map(|entry| RegisterRow { table: self, entry })
     }
 
     pub fn put_register_row(&mut self, key: &[u8], account: AccountId, value: &[u8]) {
         let written = self.map.put(&register_key(key), &[account], value);
+        self.checked(written);
+    }
+
+    pub fn executor_row(&self, key: &[u8]) -> Option<Vec<u8>> {
+        Some(self.executor_value(&self.checked(self.map.get(&executor_key(key)))??))
+    }
+
+    /// The keys and values of the executor's rows from `start` to before `end`.
+    pub fn executor_rows<'a>(
+        &'a self,
+        start: &[u8],
+        end: &[u8],
+        work: &'a Work,
+    ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + use<'a> {
+        let entries = self.scan(&executor_key(start), Some(executor_key(end)), work);
+        entries.map(|entry| (entry.key().get(1..).unwrap_or_default().to_vec(), self.executor_value(&entry)))
+    }
+
+    fn executor_value(&self, entry: &Entry<'_>) -> Vec<u8> {
+        if entry.value_len() == 0 { entry.metadata().to_vec() } else { self.checked(entry.value()).unwrap_or_default().to_vec() }
+    }
+
+    pub fn set_executor_row(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let written = match value {
+            Some(value) if value.len() <= MAX_SHORT_RECORD_BYTES => self.map.put(&executor_key(key), value, &[]),
+            Some(value) => self.map.put(&executor_key(key), &[], value),
+            None => self.map.remove(&executor_key(key)),
+        };
         self.checked(written);
     }
 
@@ -314,7 +347,7 @@ impl MapTable {
     fn put(&mut self, entry: &StoredEntry, stamp: &EncodedStamp) -> Result<(), Error> {
         let record = [entry.value(), &stamp.bytes].concat();
         let [low, high, ..] = stamp.bytes.len().to_le_bytes();
-        let is_short = self.keeps_short_values && record.len() <= MAX_SHORT_RECORD_BYTES;
+        let is_short = self.is_programs && record.len() <= MAX_SHORT_RECORD_BYTES;
         let (in_index, in_log) = record.split_at(if is_short { record.len() } else { 0 });
         let metadata = [entry.encoded_metadata(), &[stamp.account], in_index, &[low, high]].concat();
         self.map.put(&entry_key(entry.key()), &metadata, in_log)
@@ -374,6 +407,10 @@ fn entry_key(key: &[u8]) -> Vec<u8> {
 
 fn register_key(key: &[u8]) -> Vec<u8> {
     [&[REGISTER_PREFIX], key].concat()
+}
+
+fn executor_key(key: &[u8]) -> Vec<u8> {
+    [&[EXECUTOR_PREFIX], key].concat()
 }
 
 fn lease_key(lease: LeaseId, key: &[u8]) -> Vec<u8> {

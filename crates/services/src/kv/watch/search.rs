@@ -4,6 +4,8 @@ use super::{PlacedEvent, Selection, WatchPage};
 use crate::kv::access::{Caller, Right};
 use crate::kv::bounds::Bounds;
 use crate::kv::fetch::{Budget, EventBuilder, MAX_INDEXED_KEYS};
+use crate::kv::history::Floor;
+use crate::kv::program::FIRST_NOTE_KEY;
 use crate::kv::state::State;
 use crate::kv::work::Work;
 use crate::kv::{Action, Cursor, Interval, KeyRange, Range};
@@ -76,8 +78,12 @@ impl Search {
 
     /// The oldest revision from which the history has all selected events.
     pub fn oldest(&self, state: &State) -> u64 {
-        let floors = self.ranges().map(|keys| state.history.floor_of(&keys).oldest_event);
-        floors.max().unwrap_or(0)
+        let floor = self.ranges().map(|keys| state.history.floor_of(&keys)).max().unwrap_or_default();
+        oldest_event(floor, self.wants_notes(state))
+    }
+
+    fn wants_notes(&self, state: &State) -> bool {
+        state.is_programs() && self.selection.keys.intervals().last().is_some_and(|last| !last.ends_by(FIRST_NOTE_KEY))
     }
 
     /// Whether every selected key may have lost an event.
@@ -115,7 +121,8 @@ impl Search {
             } else {
                 state.history.floor_of_key(change.key)
             };
-            let Some(record) = change.record.filter(|record| record.at.revision >= floor.oldest_event) else { return Stop::Loss };
+            let oldest = oldest_event(floor, state.history.is_note(change.key));
+            let Some(record) = change.record.filter(|record| record.at.revision >= oldest) else { return Stop::Loss };
             let wants_previous = self.selection.with_previous.contains(change.key);
             let has_previous = record.at.revision > floor.compacted;
             self.lacks_previous |= wants_previous && !has_previous;
@@ -132,11 +139,12 @@ impl Search {
         Stop::End
     }
 
-    /// The revision to which the history's index lets the search skip. The index knows neither lost events nor rights.
+    /// The revision to which the history's index lets the search skip. The index knows neither lost events, nor rights, nor notes.
     fn first_possible_event(&self, state: &State, reader: Reader<'_>) -> u64 {
         let revision = self.page.next.revision;
         let work = Work::new(MAX_STEP_WORK);
         let may_use_index = self.selection.keys.intervals().len() <= MAX_INDEXED_INTERVALS
+            && !self.wants_notes(state)
             && revision >= self.oldest(state)
             && self.ranges().all(|keys| reader.may_read_all(&keys, &work));
         if !may_use_index {
@@ -150,4 +158,9 @@ impl Search {
     fn ranges(&self) -> impl Iterator<Item = KeyRange> {
         self.selection.keys.intervals().iter().cloned().map(Interval::into_range)
     }
+}
+
+/// The oldest revision whose events are kept. A compacted revision keeps its other events, but not its notes.
+const fn oldest_event(floor: Floor, is_note: bool) -> u64 {
+    if is_note && floor.compacted > 0 { floor.compacted.saturating_add(1) } else { floor.oldest_event }
 }

@@ -35,6 +35,7 @@ fn the_recording_has_every_refusal_but_those_of_other_versions() {
         "the average size in bytes of a bucket",
         "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)",
     ];
-    let later_denials = [Denial::Sealed, Denial::Program, Denial::NotMigrated].map(|denial| Refusal::Denied(denial).text());
+    let later_denials =
+        [Denial::Sealed, Denial::Program, Denial::NotMigrated, Denial::NotLoaded].map(|denial| Refusal::Denied(denial).text());
     assert_eq!(others, [&of_earlier_versions[..], &[Refusal::PurgedRanges.text()], &later_denials].concat());
 }
