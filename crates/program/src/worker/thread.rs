@@ -190,7 +190,9 @@ impl Supervisor {
                 Err(Interruption::Program(ProgramError::TooMuchMemory(_))) if !is_new => return Ok(Some(job)),
                 Err(Interruption::Program(error)) => {
                     let failure = (failure_of(&error), error.to_string());
-                    tracing::warn!(event = "program_failed", "while it ran calls, {}", explain(&mut program, error));
+                    // This waits for the rest of the output, which the run needs at every level of logging.
+                    let explained = explain(&mut program, error);
+                    tracing::warn!(event = "program_failed", "while it ran calls, {explained}");
                     self.tell(Event::Finished(Run { result: Err(failure), time, output }));
                     return Ok(None);
                 }
