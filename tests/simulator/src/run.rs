@@ -139,6 +139,7 @@ impl World {
             (self.plan.activities.has_queries, self.plan.activities.salvages) = (false, false);
             for client in &mut self.clients {
                 client.coalesces = false;
+                client.operations.may_hang = false;
                 if client.session.chain().epoch() > Epoch(0) && client.is_idle() {
                     client.restart(&self.authenticator, self.plan.min_bandwidth);
                 }

@@ -17,6 +17,8 @@ pub struct Operations {
     is_operator: bool,
     is_wide_area: bool,
     has_program: bool,
+    /// Whether a call may use up its time limit.
+    pub may_hang: bool,
     clients: u32,
     rng: Rng,
     /// Maximum number of operations per request.
@@ -33,6 +35,7 @@ impl Operations {
             is_operator: client >= plan.clients,
             is_wide_area: plan.is_wide_area,
             has_program: plan.activities.has_program,
+            may_hang: true,
             clients: plan.clients,
             rng,
             per_request: plan.operations,
@@ -47,7 +50,7 @@ impl Operations {
         let count = self.rng.between(1, self.per_request.min(max as u64));
         let encoded = |source: &mut Self| match source.is_operator {
             true => source.membership_operation().encode(),
-            false if source.has_program => draw_operation(&mut source.rng, source.clients, source.value_bytes),
+            false if source.has_program => draw_operation(&mut source.rng, source.clients, source.value_bytes, source.may_hang),
             false if source.is_wide_area => source.wide_area_operation().encode(),
             false if source.rng.percent(5) => CLOCK_OPERATION.to_vec(),
             false => source.operation().encode(),

@@ -5,7 +5,7 @@ use pbft_crypto::seeded::Rng;
 use pbft_message::call::read_only;
 
 /// Draws an operation of a cluster with this many clients. A note has at least `padding` bytes.
-pub fn draw_operation(rng: &mut Rng, clients: u32, padding: usize) -> Vec<u8> {
+pub fn draw_operation(rng: &mut Rng, clients: u32, padding: usize, may_hang: bool) -> Vec<u8> {
     let text = match rng.below(32) {
         0..=3 => "open".to_owned(),
         4..=13 => format!("pay {} {}", draw_name(rng, clients), rng.below(600)),
@@ -17,7 +17,7 @@ pub fn draw_operation(rng: &mut Rng, clients: u32, padding: usize) -> Vec<u8> {
         28 => return b"not UTF-8: \xfe".to_vec(),
         29 => rng.pick(&["time", "time", ""]).to_owned(),
         // A call that hangs takes seconds, so it is rare.
-        30 if rng.percent(10) => "hang".to_owned(),
+        30 if rng.percent(10) => if may_hang { "hang" } else { "crash" }.to_owned(),
         30 => rng.pick(&["crash", "coin", "dice"]).to_owned(),
         _ => rng.pick(&["hoard", "long-value", "long-key", "long-result"]).to_owned(),
     };

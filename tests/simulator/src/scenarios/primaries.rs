@@ -316,7 +316,9 @@ impl World {
         // The next primary learns from the view-change messages which batch it must propose again, and fetches the body.
         self.run_until(self.now + AGREEMENT_TIME / 4);
         self.drop_filter = None;
-        if self.expect_view_change(view, primary, self.now + RETRANSMIT_TIME) && self.view_of(next) != view.next() {
+        // A call takes several batches, so the next primary may have missed a checkpoint too. The others then pass it over.
+        let must_lead = !self.plan.activities.has_program;
+        if self.expect_view_change(view, primary, self.now + RETRANSMIT_TIME) && must_lead && self.view_of(next) != view.next() {
             self.fail_stuck(Invariant::ViewsMeet);
         }
     }
