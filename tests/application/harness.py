@@ -91,8 +91,8 @@ class Gateway:
         with self.request("/v1/state", None, headers) as response:
             return [checked("StateLine", line) for line in response.read().splitlines()]
 
-    def etcd(self, path, body):
-        with self.request(f"/v3/{path}", body) as response:
+    def etcd(self, path, body, headers=None):
+        with self.request(f"/v3/{path}", body, headers) as response:
             text = response.read()
             assert response.status == 200, text
             return json.loads(text)

@@ -53,6 +53,10 @@ class Gateways(WithFolder):
         self.assertEqual(add(self.beta, {"Idempotency-Key": "k"}, "add once")[1]["result"], "2")
         self.assertEqual(list(self.folder.glob("*/idempotency-keys*")), [])
 
+    def test_a_number_is_a_key_of_the_client(self):
+        client = self.client(self.alpha)
+        self.assertEqual([client.call("add numbered", key=key).result for key in (17, "17", 18)], ["1", "1", "2"])
+
     def test_a_refusal_and_a_failure_differ(self):
         client = self.client(self.alpha)
         self.assertRaisesRegex(Refused, "^unknown operation$", client.call, "what")
@@ -164,3 +168,10 @@ class Gateways(WithFolder):
         self.assertEqual(self.gamma.post({"operation": "caller", "read": True})[0], 401)
         self.assertEqual([self.gamma.error(path)[0] for path in ("/v1/calls", "/v1/state")], [401, 401])
         self.assertRaises(GatewayError, self.client(self.gamma, login=("ann", "wrong")).read, "caller")
+
+        # Without its user, this retry would have a key of its own.
+        token = self.gamma.etcd("auth/authenticate", {"name": "root", "password": "root-secret"})["token"]
+        self.gamma.etcd("auth/disable", {}, {"Authorization": token})
+        with self.assertRaises(GatewayError) as raised:
+            ann.call("caller;add gamma/a", key="same")
+        self.assertEqual((raised.exception.key, self.client(self.gamma).read("get gamma/a")), ("same", "2"))

@@ -45,7 +45,7 @@ pub struct FirstState {
     pages: Vec<(Digest, Range<u64>)>,
 }
 
-/// What a file says about its state as a whole.
+/// The fields of a state file that describe the whole state.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Header {
     /// The number of the last call in an export.

@@ -54,7 +54,7 @@ impl fmt::Display for ProgramLine {
 
 pub struct ProgramOutput {
     logs: Vec<LogFollower>,
-    /// How often each replica has logged each line.
+    /// For each line, the number of times that each replica has logged it.
     counts: HashMap<ProgramLine, Vec<u64>>,
     last_line_at: Instant,
     /// The output of a start that has failed. The replicas keep trying, so it is not repeated until the program changes.

@@ -49,7 +49,8 @@ impl Replay {
         let moment = Moment { time: time.unwrap_or(0), version };
         let outcomes = can_run.then(|| self.compare(moment, &call)).transpose()?;
         // The replicas refuse some calls whatever the program answers.
-        let answer = result.map(CallResult::Ok).or_else(|| refused.filter(|reason| reason != OVER_QUOTA).map(CallResult::Refused));
+        let own_refusal = refused.filter(|reason| reason != OVER_QUOTA);
+        let answer = result.map(CallResult::Ok).or_else(|| own_refusal.map(CallResult::Refused));
         if outcomes.as_ref().zip(answer).is_some_and(|(outcomes, answer)| outcomes.first.result != answer) {
             return Err(format!(
                 "the old program does not give call {number} the answer that the feed has, so a comparison would prove nothing: check \

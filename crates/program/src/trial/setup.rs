@@ -1,4 +1,4 @@
-//! What a test of a program starts from.
+//! The settings and the first state of a program's test.
 
 use pbft_services::kv::Timer;
 use std::collections::BTreeMap;

@@ -89,7 +89,8 @@ impl History {
     /// The notes of a revision that is still in the history, in order.
     pub fn notes(&self, revision: u64) -> impl Iterator<Item = EntryRef<'_>> {
         let records = self.records_from(Cursor::start_of(revision)).take_while(move |record| record.at.revision == revision);
-        records.filter(|record| self.is_note(&record.key)).filter_map(|record| record.previous.as_ref().map(Previous::as_entry))
+        let notes = records.filter(|record| self.is_note(&record.key));
+        notes.filter_map(|record| record.previous.as_ref().map(Previous::as_entry))
     }
 
     pub const fn zones(&self) -> &Zones {
