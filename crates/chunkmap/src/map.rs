@@ -86,6 +86,13 @@ impl ChunkMap {
         Ok(self.index.get(key)?.and_then(|pointer| Entry::new(&self.log, pointer)))
     }
 
+    /// Announces that a key will be looked up soon, so that a disk can read the index for several keys at once.
+    #[doc(hidden)]
+    pub fn prefetch_index(&self, key: &[u8]) -> Result<(), Error> {
+        self.check()?;
+        self.index.prefetch(key)
+    }
+
     /// The entries with keys from `start` to before `end`, in order. The iterator ends after an error.
     ///
     /// It also yields the removed keys that the index still marks. All replicas have the same marks, so a caller can limit the work of a

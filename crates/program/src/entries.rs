@@ -12,6 +12,9 @@ pub(crate) trait Entries {
     /// Offers the entries from `from` to just before `to`, until `take` refuses one.
     fn walk(&self, from: &str, to: Option<&str>, take: &mut dyn FnMut(String, String) -> bool) -> Result<(), Error>;
 
+    /// Announces that the values of these keys will be read.
+    fn prefetch(&self, _keys: &[String]) {}
+
     /// The answer to a question. It has at least one entry if there is any, and otherwise keeps to the limits.
     fn answer(&self, question: &Question, max_range_entries: usize) -> Result<ToProgram, Error> {
         match question {
@@ -21,6 +24,7 @@ pub(crate) trait Entries {
     }
 
     fn values(&self, keys: &[String]) -> Result<ToProgram, Error> {
+        self.prefetch(keys);
         let mut values = Vec::with_capacity(keys.len());
         let mut bytes = 0_usize;
         for key in keys {
@@ -70,6 +74,10 @@ pub(crate) struct StoreAt<'a> {
 impl Entries for StoreAt<'_> {
     fn value(&self, key: &str) -> Result<Option<String>, Error> {
         Ok(self.store.value_at(key.as_bytes(), self.revision).map(String::from_utf8_lossy_owned))
+    }
+
+    fn prefetch(&self, keys: &[String]) {
+        self.store.prefetch_keys(keys.iter().map(String::as_bytes));
     }
 
     fn walk(&self, from: &str, to: Option<&str>, take: &mut dyn FnMut(String, String) -> bool) -> Result<(), Error> {

@@ -82,6 +82,11 @@ impl Index {
         })
     }
 
+    /// Announces the block that a lookup of the key will most likely end in.
+    pub fn prefetch(&self, key: &[u8]) -> Result<(), Error> {
+        if self.recent.get(key).is_some() { Ok(()) } else { run::prefetch(&self.runs, key) }
+    }
+
     /// The newest pointer for each key from `start` on.
     pub fn scan(&self, start: &[u8]) -> Merge<'_> {
         let recent: Source<'_> = Box::new(self.recent.scan(start).map(Ok));

@@ -58,9 +58,9 @@ impl Run {
         removed
     }
 
-    pub fn get(&self, key: &[u8], probe: Probe) -> Result<Option<Pointer>, Error> {
-        let holder = self.members.get(self.first_reaching(key)).filter(|member| *member.table.first_key <= *key);
-        holder.map_or(Ok(None), |member| member.table.get(key, probe))
+    /// The table whose range has the key.
+    fn table_for(&self, key: &[u8]) -> Option<&Table> {
+        self.members.get(self.first_reaching(key)).map(|member| &member.table).filter(|table| *table.first_key <= *key)
     }
 
     /// The pointers from `start` on.
@@ -107,7 +107,18 @@ fn marking(members: &[Member]) -> Vec<usize> {
 /// The newest pointer for a key in runs that are ordered from new to old.
 pub(super) fn find(runs: &[Run], key: &[u8]) -> Result<Option<Pointer>, Error> {
     let probe = Probe::new(key);
-    runs.iter().find_map(|run| run.get(key, probe).transpose()).transpose()
+    runs.iter().find_map(|run| run.table_for(key)?.get(key, probe).transpose()).transpose()
+}
+
+/// Announces the key's block in the newest run whose filter lets it pass.
+pub(super) fn prefetch(runs: &[Run], key: &[u8]) -> Result<(), Error> {
+    let probe = Probe::new(key);
+    for table in runs.iter().filter_map(|run| run.table_for(key)) {
+        if table.prefetch(key, probe)? {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Drops the removals that hide no value in the `older` runs. The oldest run therefore never holds a removal.

@@ -9,6 +9,7 @@ use crate::chunk::{Chunk, ChunkStore};
 use crate::encoding::{List, Reader, preload, put_length, put_string};
 use crate::slots::Item;
 use crate::{Error, Sizes};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The index of the first block in a summary.
@@ -73,6 +74,16 @@ impl Table {
         Ok(found.filter(|pointer| pointer.key() == key))
     }
 
+    /// Announces the block that may hold a key. Returns `false` if the filter excludes the key.
+    pub(super) fn prefetch(&self, key: &[u8], probe: Probe) -> Result<bool, Error> {
+        let summary = self.summary()?;
+        let passes = probe.passes(summary.item(0)?);
+        if passes {
+            self.chunk.prefetch(block_range(&summary, summary.search(FIRST_BLOCK, key, last_key_of)?)?);
+        }
+        Ok(passes)
+    }
+
     /// The pointers from `start` on, which must not be above the last key.
     pub fn scan(&self, start: &[u8]) -> Result<Cursor<'_>, Error> {
         Cursor::seek(self, self.summary()?, start)
@@ -83,8 +94,7 @@ impl Table {
     }
 
     fn block(&self, summary: &List, index: usize) -> Result<List, Error> {
-        let mut line = Reader(summary.item(index)?);
-        let bytes = self.chunk.read(line.length()?..line.length()?)?;
+        let bytes = self.chunk.read(block_range(summary, index)?)?;
         preload(&bytes);
         List::decode(bytes)
     }
@@ -155,6 +165,11 @@ impl Iterator for Cursor<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         self.advance().transpose()
     }
+}
+
+fn block_range(summary: &List, index: usize) -> Result<Range<usize>, Error> {
+    let mut line = Reader(summary.item(index)?);
+    Ok(line.length()?..line.length()?)
 }
 
 /// The key in a summary's line for a block.

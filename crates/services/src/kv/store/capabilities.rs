@@ -23,7 +23,7 @@ impl Reads for KeyValueStore {
     }
 
     fn read(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
-        self.prefetch_values(client, operations, max_result_bytes);
+        self.prefetch_commands(client, operations, max_result_bytes);
         self.read_all(client, operations, max_result_bytes)
     }
 }
@@ -176,7 +176,7 @@ impl OnDisk for KeyValueStore {
     }
 
     fn prefetch(&self, client: ClientId, operations: &Blobs) {
-        self.prefetch_values(client, operations, MAX_PREFETCH_BYTES);
+        self.prefetch_commands(client, operations, MAX_PREFETCH_BYTES);
     }
 
     fn unmigrated_entries(&self) -> u64 {

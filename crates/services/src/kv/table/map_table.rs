@@ -203,6 +203,10 @@ impl MapTable {
         Some(MapEntry { table: self, entry: self.checked(found)?? })
     }
 
+    pub fn prefetch_index(&self, key: &[u8]) {
+        self.checked(self.map.prefetch_index(&entry_key(key)));
+    }
+
     pub fn range<'a>(&'a self, bounds: &Bounds<'_>, work: &'a Work) -> impl Iterator<Item = MapEntry<'a>> + use<'a> {
         let bounds = bounds.visible(self.is_programs);
         let (start, end) = bounds.half_open();

@@ -8,6 +8,7 @@ use pbft_crypto::Digest;
 use pbft_crypto::seeded::Rng;
 use pbft_message::Blobs;
 use pbft_protocol::service::{Clock, ClockReading, OnDisk, Queries, Reads, Service};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -246,10 +247,15 @@ fn every_failed_read_of_a_command_is_reported() {
 }
 
 /// A store that counts the bytes that are prefetched.
+#[allow(clippy::disallowed_types, reason = "a chunk must be `Sync`")]
 #[derive(Clone, Debug, Default)]
 struct PrefetchCounter {
     is_slow: bool,
     prefetched: Arc<AtomicU64>,
+    /// The parts that were announced or read.
+    known: Arc<std::sync::Mutex<BTreeSet<(Digest, usize)>>>,
+    /// The number of parts that were read without an announcement.
+    waits: Arc<AtomicU64>,
     bytes: Bytes,
 }
 
@@ -265,6 +271,7 @@ impl ChunkStore for PrefetchCounter {
 
 impl StoredChunk for PrefetchCounter {
     fn read(&self, range: std::ops::Range<usize>) -> Result<Bytes, Error> {
+        self.waits.fetch_add(self.known.lock().unwrap().insert((self.digest(), range.start)).into(), Relaxed);
         self.bytes.read(range)
     }
 
@@ -273,6 +280,7 @@ impl StoredChunk for PrefetchCounter {
     }
 
     fn prefetch(&self, range: std::ops::Range<usize>) {
+        self.known.lock().unwrap().insert((self.digest(), range.start));
         self.prefetched.fetch_add(range.len() as u64, Relaxed);
     }
 
@@ -307,4 +315,29 @@ fn the_values_of_gets_and_puts_are_prefetched_from_a_slow_disk_up_to_a_limit() {
     };
     assert_eq!(values_prefetched(true), [2, 10, 3, 0]);
     assert_eq!(values_prefetched(false), [0; 4]);
+}
+
+#[test]
+fn a_transaction_waits_for_neither_the_blocks_of_the_index_nor_the_values() {
+    let waits = |is_slow: bool| {
+        let counter = PrefetchCounter { is_slow, ..PrefetchCounter::default() };
+        let mut fixture = tiny(NEWEST_STORE_VERSION);
+        fixture.store.attach_storage(Arc::new(counter.clone()));
+        let key = |number: u32| format!("key {number:03}");
+        for number in 0..400 {
+            fixture.put(&key(number), "value");
+        }
+        let gets = |first: u32| {
+            let success = (first..300).step_by(4).map(|number| Action::Range(Range::new(KeyRange::key(key(number))))).collect();
+            Command::Transaction(vec![Transaction { success, ..Transaction::default() }]).encode()
+        };
+        // The first transaction reads the summaries of all tables.
+        for first in [0, 2] {
+            counter.waits.store(0, Relaxed);
+            fixture.store.read(fixture.context.client, &Blobs::new(&[gets(first)]), 1 << 20);
+        }
+        counter.waits.load(Relaxed)
+    };
+    assert_eq!(waits(true), 0);
+    assert!(waits(false) > 100, "{}", waits(false));
 }
