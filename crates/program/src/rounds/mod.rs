@@ -201,7 +201,8 @@ impl Executor {
         let State { queue, timers, sizing, call_time, .. } = &mut self.state;
         if !queue.has_timers() {
             // Clients get the other half of a round.
-            let max_calls = if queue.others_wait(Caller::Timers) { sizing.max_calls.div_ceil(2) } else { sizing.max_calls };
+            let shared = if queue.others_wait(Caller::Timers) { sizing.max_calls.div_ceil(2) } else { sizing.max_calls };
+            let max_calls = queue.own_sizing(Caller::Timers).map_or(shared, |own| own.max_calls);
             let calls = timers.due(&self.store, queue.clock(), max_calls);
             if !calls.is_empty() {
                 queue.push(Caller::Timers, QueuedRequest::of_cluster(calls));

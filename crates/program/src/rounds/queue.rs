@@ -3,6 +3,7 @@
 use super::caller::Caller;
 use super::keys::KeyId;
 use super::request::QueuedRequest;
+use super::sizing::Sizing;
 use super::step::Kind;
 use crate::lines::MAX_TEXT_BYTES;
 use pbft_message::{ClientId, Timestamp};
@@ -20,6 +21,8 @@ const REPAYMENT_FACTOR: u64 = 5;
 const MAX_DEBT_LIMITS: u64 = 4;
 /// Debtors wait this long after another caller's last result, because a caller that sends one call at a time will soon be back.
 const GRACE_MICROS: u64 = 1_000_000;
+/// After a slow round, the requests that it has held up go first for this long, so that they do not wait for a second one.
+const YIELD_MICROS: u64 = 1_000_000;
 
 /// A round's share of one request. A caller's first share in a round is of its first request, and so on.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -73,6 +76,11 @@ struct CallerQueue {
     turn: u64,
     /// The clock at which it owes nothing.
     repaid_at: u64,
+    /// The clock until which it lets the waiting requests of others go first, however little it owes.
+    yields_until: u64,
+    /// While it owes anything, it has rounds of its own, with this size. The search for its next slow call then neither involves the
+    /// calls of others, nor starts again after their rounds have grown.
+    own_sizing: Option<Sizing>,
 }
 
 impl CallerQueue {
@@ -114,6 +122,7 @@ impl Queue {
             let latest = clock.saturating_add(max_debt(call_micros));
             for queue in self.callers.values_mut() {
                 queue.repaid_at = queue.repaid_at.min(latest);
+                queue.yields_until = queue.yields_until.min(clock);
             }
             self.served_at = self.served_at.min(clock);
         }
@@ -190,17 +199,28 @@ impl Queue {
         self.waiting().any(|(other, _)| other != caller)
     }
 
-    /// Adds the price of `micros` of the program's time to a caller's debt. `time` is that of the round.
-    pub fn charge(&mut self, caller: Caller, micros: u64, time: u64, call_micros: u64) {
+    /// The size of a caller's rounds, if it has rounds of its own.
+    pub fn own_sizing(&mut self, caller: Caller) -> Option<&mut Sizing> {
+        self.callers.get_mut(&caller)?.own_sizing.as_mut()
+    }
+
+    /// Adds the price of the time that `sizing` has left unpaid to a caller's debt. `time` is that of the round.
+    pub fn charge(&mut self, caller: Caller, mut sizing: Sizing, time: u64, call_micros: u64) {
+        let micros = std::mem::take(&mut sizing.unpaid_micros);
         // A liar can hold the certified clock back until the next reports, but not a round's time.
         let now = self.clock.max(time);
         let queue = self.callers.entry(caller).or_default();
         let repaid_at = queue.repaid_at.max(now).saturating_add(micros.saturating_mul(REPAYMENT_FACTOR));
         queue.repaid_at = repaid_at.min(self.clock.saturating_add(max_debt(call_micros)));
+        queue.yields_until = now.saturating_add(YIELD_MICROS);
+        queue.own_sizing = Some(sizing);
     }
 
     /// Forgets the callers that have neither requests nor debts. The timers keep their turn, because they leave after each round.
     pub fn forget_idle(&mut self) {
+        for queue in self.callers.values_mut().filter(|queue| queue.repaid_at <= self.clock) {
+            queue.own_sizing = None;
+        }
         self.callers
             .retain(|caller, queue| *caller == Caller::Timers || !queue.requests.is_empty() || queue.repaid_at > self.clock);
     }
@@ -215,9 +235,11 @@ impl Queue {
         Some(if self.begun.is_some() { 0 } else { earliest.min(self.served_at.saturating_add(GRACE_MICROS)) })
     }
 
-    /// Chooses at most `max_calls` calls of one kind for a round.
+    /// Chooses calls of one kind for a round. They are at most `max_calls`, unless their caller has rounds of its own.
     pub fn select(&self, max_calls: usize, call_micros: u64) -> Option<(Kind, Vec<Share>)> {
         let mut turns = self.turns(call_micros);
+        let own_sizing = turns.front().and_then(|(caller, _)| self.callers.get(caller)?.own_sizing.as_ref());
+        let max_calls = own_sizing.map_or(max_calls, |sizing| sizing.max_calls);
         let mut kind = None;
         let mut shares = Vec::new();
         let mut count = 0_usize;
@@ -255,14 +277,21 @@ impl Queue {
         let is_debtor = |queue: &CallerQueue| queue.debtor_until(call_micros) > self.clock;
         let debtors_wait =
             self.clock < self.served_at.saturating_add(GRACE_MICROS) || self.waiting().any(|(_, queue)| !is_debtor(queue));
-        let mut callers = Vec::from_iter(self.waiting());
+        let yields = |queue: &CallerQueue| queue.yields_until > self.clock;
+        let others_go_first = self.waiting().any(|(_, queue)| !is_debtor(queue) && !yields(queue));
+        let must_wait = |queue: &CallerQueue| (debtors_wait && is_debtor(queue)) || (others_go_first && yields(queue));
+        let mut callers = Vec::from_iter(self.waiting().filter(|(caller, queue)| self.begun == Some(*caller) || !must_wait(queue)));
         callers.sort_by_key(|(caller, queue)| (self.begun != Some(*caller), queue.turn));
-        let mut turns = VecDeque::with_capacity(callers.len());
-        for (caller, queue) in callers {
-            let allowed = if debtors_wait && is_debtor(queue) { usize::from(self.begun == Some(caller)) } else { usize::MAX };
-            turns.push_back((caller, queue.requests.iter().take(allowed)));
+        let has_own_rounds = |place: usize| callers.get(place).is_some_and(|(_, queue)| queue.own_sizing.is_some());
+        // If the next caller cannot join the round, it gets its turn only when no request has run in part.
+        let must_end_turn = self.begun.is_some() && callers.len() > 1 && (has_own_rounds(0) || has_own_rounds(1));
+        if has_own_rounds(0) || must_end_turn {
+            callers.truncate(1);
+        } else {
+            callers.retain(|(_, queue)| queue.own_sizing.is_none());
         }
-        turns
+        let allowed = |queue| if must_end_turn || must_wait(queue) { 1 } else { usize::MAX };
+        callers.into_iter().map(|(caller, queue)| (caller, queue.requests.iter().take(allowed(queue)))).collect()
     }
 
     /// The requests that a round's shares are of, each with its number of calls.

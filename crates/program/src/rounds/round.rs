@@ -2,6 +2,7 @@
 //!
 //! Any quorum has f + 1 correct replicas. If their program gives one outcome in time, they confirm it before a quorum can abandon it.
 
+use super::caller::Caller;
 use super::queue::Share;
 use super::step::Kind;
 use pbft_crypto::Digest;
@@ -74,6 +75,12 @@ pub(crate) enum Effect {
 impl Round {
     pub fn calls(&self) -> usize {
         self.shares.iter().map(|share| share.calls).sum()
+    }
+
+    /// The caller of all its calls, if they have the same.
+    pub fn only_caller(&self) -> Option<Caller> {
+        let (first, others) = self.shares.split_first()?;
+        others.iter().all(|share| share.caller == first.caller).then_some(first.caller)
     }
 
     /// The time that the round took. Liars cannot raise it above that of a correct replica.

@@ -51,8 +51,14 @@ impl Executor {
 
     fn apply(&mut self, round: &Round, outcome: &[u8]) -> Effect {
         match codec::decode(outcome) {
-            Ok(Outcome::Separate(calls)) if calls.len() == round.calls() => self.apply_separate(round, calls),
-            Ok(Outcome::Shared(results, changes)) if results.len() == round.calls() => self.apply_shared(round, results, &changes),
+            Ok(Outcome::Separate(calls)) if calls.len() == round.calls() => {
+                self.store.prefetch_keys(calls.iter().flat_map(|call| &call.changes).map(|(key, _)| &**key));
+                self.apply_separate(round, calls)
+            }
+            Ok(Outcome::Shared(results, changes)) if results.len() == round.calls() => {
+                self.store.prefetch_keys(changes.iter().map(|(key, _)| &**key));
+                self.apply_shared(round, results, &changes)
+            }
             Ok(Outcome::OverLimit(reason)) => self.abandon(round, &reason, Effect::OverLimit),
             // No correct replica reports such bytes.
             _ => self.abandon(round, OUTCOMES_DIFFER, Effect::Failed),
@@ -208,7 +214,8 @@ impl Executor {
         // Even a quick failure costs the others a pass through agreement, and perhaps a restart of the program.
         let cost = micros.max(call_time.slow());
         let has_failed = matches!(effect, Effect::OverLimit | Effect::Failed);
-        let sizing = &mut self.state.sizing;
+        let only_caller = round.only_caller();
+        let sizing = only_caller.and_then(|caller| self.state.queue.own_sizing(caller)).unwrap_or(&mut self.state.sizing);
         match effect {
             Effect::Partial(settled) if settled < calls => sizing.shrink_to(settled),
             _ if has_failed && calls > 1 => sizing.shrink_to(calls / 2),
@@ -217,10 +224,10 @@ impl Executor {
         }
         if has_failed || micros > call_time.slow() {
             sizing.unpaid_micros = sizing.unpaid_micros.saturating_add(cost);
-            if let [first, others @ ..] = &round.shares[..]
-                && others.iter().all(|share| share.caller == first.caller)
-            {
-                self.state.queue.charge(first.caller, std::mem::take(&mut sizing.unpaid_micros), round.time, call_time.0);
+            if let Some(caller) = only_caller {
+                let charged = sizing.clone();
+                sizing.unpaid_micros = 0;
+                self.state.queue.charge(caller, charged, round.time, call_time.0);
             }
         }
         self.limit_begun_request(round, cost);

@@ -137,6 +137,36 @@ fn r40_a_caller_with_slow_calls_leaves_the_others_most_of_the_time() {
 }
 
 #[test]
+fn r40_a_request_waits_for_only_one_slow_call_of_another_caller_whose_calls_still_end() {
+    for slow in [HANG, "sleep 4800"] {
+        let mut cluster = Cluster::new();
+        let slow_requests = cluster.send_all(&[(key(2), &[slow][..]); 8]);
+        while cluster.now < Duration::from_secs(100) {
+            let began = cluster.now;
+            for request in cluster.send_all(&[(client(), &["sleep 1"; 64][..]); 4]) {
+                assert_eq!(cluster.wait(request), ["ok"; 64]);
+            }
+            assert!(cluster.now - began < 2 * LIMIT, "{:?} from {began:?} on, beside {slow}", cluster.now - began);
+        }
+        assert_eq!(slow_requests.iter().filter(|request| cluster.results.contains_key(request)).count(), 5, "beside {slow}");
+    }
+}
+
+#[test]
+fn r40_requests_that_never_end_with_a_round_keep_no_caller_from_its_turn() {
+    for [owing, busy, waiting] in [[client(), key(2), client()], [client(), client(), key(2)]] {
+        let mut cluster = Cluster::new();
+        let slow = cluster.send(owing, &["sleep 4000"]);
+        cluster.wait(slow);
+        cluster.idle(Duration::from_secs(2));
+        let backlog = cluster.send_all(&[(busy, &["fill 0"; 101][..]); 100]);
+        let request = cluster.send(waiting, &["fill 0"]);
+        cluster.wait(request);
+        assert_eq!(backlog.iter().filter(|request| cluster.results.contains_key(request)).count(), 1);
+    }
+}
+
+#[test]
 fn r40_a_debtor_is_not_kept_waiting_by_an_idle_program() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.call(&["sleep 4000"; 10]), ["ok"; 10]);
