@@ -5,6 +5,7 @@
 
 use super::line::Line;
 use crate::ExternalSort;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_client::Client;
 use pbft_client::command::client_home::client_failure;
 use pbft_crypto::Digest;
@@ -25,6 +26,8 @@ use std::path::Path;
 const SORT_BYTES: usize = 32 << 20;
 /// A page ends once it has this size, as the quota counts it. It is part of the digest, so it never changes.
 const PAGE_BYTES: u64 = 768 << 10;
+/// Keeps a distant link busy, and the replicas too while the next page travels.
+const PAGES_IN_FLIGHT: usize = 4;
 /// The room that a page's request needs beside the entries.
 const REQUEST_OVERHEAD_BYTES: u64 = 512;
 /// Present times in these units, which are a mistake.
@@ -202,17 +205,48 @@ impl FirstState {
             );
             return Err(Failure::configuration(message));
         }
-        let mut missing = offer(client, &StatePage::default()).await?;
-        let was_incomplete = missing.is_some();
-        let nexts = self.pages.iter().skip(1).map(|(digest, _)| Some(*digest)).chain([None]);
-        for ((digest, place), next) in self.pages.iter().zip(nexts) {
-            if missing == Some(*digest) {
-                let mut entries = vec![0; place.end.saturating_sub(place.start) as usize];
-                self.file.read_exact_at(&mut entries, place.start).map_err(temporary_failure)?;
-                missing = offer(client, &StatePage { entries: entries.into(), next }).await?;
+        let missing = offer(client, &StatePage::default()).await?;
+        let mut taken = self.pages_before(missing, 0);
+        while taken < self.pages.len() {
+            let before = taken;
+            taken = self.send_from(client, before).await?;
+            if taken == before {
+                return Err(Failure::io("the cluster did not take a page of the state"));
             }
         }
-        if missing.is_some() { Err(Failure::io("the cluster did not take a page of the state")) } else { Ok(was_incomplete) }
+        Ok(missing.is_some())
+    }
+
+    /// Sends the pages from `first` on, and returns the number of pages that the cluster is known to have afterwards.
+    ///
+    /// The cluster ignores a page that overtakes an earlier one, and then all that follow it, so the sending ends there.
+    async fn send_from(&self, client: &Client, first: usize) -> Result<usize, Failure> {
+        let offers = stream::iter(first..self.pages.len()).map(|index| async move { offer(client, &self.page(index)?).await });
+        let mut answers = offers.buffered(PAGES_IN_FLIGHT);
+        let mut taken = first;
+        while let Some(missing) = answers.try_next().await? {
+            let expected = taken.saturating_add(1);
+            taken = self.pages_before(missing, taken);
+            if taken != expected {
+                break;
+            }
+        }
+        Ok(taken)
+    }
+
+    /// The number of pages before the one that is missing, but at least `known`.
+    fn pages_before(&self, missing: Option<Digest>, known: usize) -> usize {
+        let Some(missing) = missing else { return self.pages.len() };
+        let further = self.pages.iter().skip(known).position(|(digest, _)| *digest == missing);
+        known.saturating_add(further.unwrap_or(0))
+    }
+
+    fn page(&self, index: usize) -> Result<StatePage, Failure> {
+        let place = self.pages.get(index).map(|(_, place)| place.clone()).unwrap_or_default();
+        let mut entries = vec![0; place.end.saturating_sub(place.start) as usize];
+        self.file.read_exact_at(&mut entries, place.start).map_err(temporary_failure)?;
+        let next = self.pages.get(index.saturating_add(1)).map(|(digest, _)| *digest);
+        Ok(StatePage { entries: entries.into(), next })
     }
 }
 
@@ -253,6 +287,19 @@ mod tests {
         assert_eq!((read(&saved), clean.1), (Ok(clean), 2));
         assert_eq!(read(Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes))), Ok(clean));
         assert_ne!(read(format!("{ENTRY}\n{}", TIMER.replace('5', "6"))), Ok(clean));
+    }
+
+    #[test]
+    fn an_answer_that_names_an_earlier_page_does_not_take_the_loading_back() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines = (0..3).map(|key| format!("{{\"key\": \"{key}\", \"value\": \"{}\"}}\n", "x".repeat(PAGE_BYTES as usize)));
+        std::fs::write(&file, String::from_iter(lines)).unwrap();
+        let limits = ServiceParameters { max_value_bytes: 1 << 20, ..ServiceParameters::default() };
+        let state = FirstState::read(file.path(), &limits).unwrap();
+        let pages = [0, 1, 2].map(|index| state.page(index).unwrap());
+        let missing = [Some(state.digest), pages[0].next, pages[1].next, pages[2].next];
+        assert_eq!(pages.map(|page| Some(page.digest())), missing[..3]);
+        assert_eq!(missing.map(|missing| state.pages_before(missing, 1)), [1, 1, 2, 3]);
     }
 
     #[test]
