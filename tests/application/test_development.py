@@ -4,6 +4,7 @@ import json
 
 from harness import WithFolder, eventually, free_ports
 
+FOUNDERS = ["alpha", "beta", "gamma", "delta"]
 FIRST_STATE = '{"key": "a", "value": "7"}\r\n{"timer": "overdue", "time": 5, "operation": "add a"}\r\n'
 
 
@@ -38,17 +39,17 @@ class Devnet(WithFolder):
         self.assertEqual(shown, [1, 1, 1])
 
         old = self.program.replace("program.py", "old.py")
-        compared = self.run_pbft("service test --state first.jsonl --feed feed.jsonl -o json --against", old, self.program)
+        compared = self.run_pbft("service test --timeout 60s --state first.jsonl --feed feed.jsonl -o json --against", old, self.program)
         report = json.loads(compared.stdout)
         self.assertEqual((compared.returncode, report["skipped"]), (1, 0))
         self.assertEqual({difference["second"]["result"]["ok"] for difference in report["differences"]}, {"second"})
-        without_state = self.run_pbft("service test --feed feed.jsonl --against", old, old)
+        without_state = self.run_pbft("service test --timeout 60s --feed feed.jsonl --against", old, old)
         self.assertEqual((without_state.returncode, "would prove nothing" in without_state.stderr), (1, True))
 
         self.pbft("service export live.jsonl --home net/client-0")
         _, *lines, _ = map(json.loads, (self.folder / "live.jsonl").read_text().splitlines())
         self.assertEqual([line.get("value") or line["timer"] for line in lines], ["8", "222", "far"])
-        too_late = self.run_pbft("service test --state live.jsonl --feed feed.jsonl --against", old, old)
+        too_late = self.run_pbft("service test --timeout 60s --state live.jsonl --feed feed.jsonl --against", old, old)
         self.assertIn("line 1: the state has this call already", too_late.stderr)
         self.pbft("status --wait-stable --timeout 60s --home net/client-0")
         self.pbft("snapshot save net/replica-1 backup")
@@ -74,7 +75,7 @@ class ServiceTest(WithFolder):
 """
         source = self.folder / "program.py"
         source.write_text(source.read_text().replace("def execute(state, call):\n", checks))
-        options = "service test --calls calls.txt --state first.jsonl --accounts other,bank"
+        options = "service test --timeout 60s --calls calls.txt --state first.jsonl --accounts other,bank"
         for wait, code in ("1h", 0), ("59m", 1):
             (self.folder / "calls.txt").write_text(f"schedule t 3600 add b\n#! wait {wait}\n#! version 2\n@bank:ann check\n")
             outcome = self.run_pbft(options, self.program)
@@ -82,19 +83,41 @@ class ServiceTest(WithFolder):
 
 
 class Ceremony(WithFolder):
-    def test_a_cluster_takes_calls_once_a_founder_has_loaded_the_approved_state(self):
+    def make_cards(self, options=""):
+        for name, port in zip(FOUNDERS, free_ports(4), strict=True):
+            self.pbft(f"ceremony card {name} --address 127.0.0.1:{port} {options}")
+        return [f"{name}/{name}.card" for name in FOUNDERS]
+
+    def adopt_and_start(self, file):
+        words = json.loads(self.pbft(f"ceremony show {file} -o json"))["words"]
+        for name in FOUNDERS:
+            self.pbft(f"ceremony adopt {file} {name} --words", words, "--service", self.program)
+        return [self.start("", f"replica --home {name}/replica")[0] for name in FOUNDERS]
+
+    def call(self, operation):
+        return self.pbft("call --timeout 60s --home beta/client", operation).strip()
+
+    def test_a_cluster_takes_calls_once_a_founder_has_loaded_the_approved_state_and_its_successor_keeps_that_and_the_timers(self):
         (self.folder / "first.jsonl").write_text(FIRST_STATE)
-        names = ["alpha", "beta", "gamma", "delta"]
-        for name, port in zip(names, free_ports(4), strict=True):
-            self.pbft(f"ceremony card {name} --address 127.0.0.1:{port}")
-        cards = [str(card) for card in self.folder.glob("*/*.card")]
-        self.pbft("ceremony combine --profile lan --name test --state first.jsonl --service", self.program, *cards)
+        self.pbft("ceremony combine --profile lan --name test --state first.jsonl --service", self.program, *self.make_cards())
         self.assertIn(self.pbft("service digest first.jsonl").split()[0], self.pbft("ceremony show cluster.toml"))
-        words = json.loads(self.pbft("ceremony show cluster.toml -o json"))["words"]
-        for name in names:
-            self.pbft(f"ceremony adopt cluster.toml {name} --words", words, "--service", self.program)
-            self.start("", f"replica --home {name}/replica")
+        replicas = self.adopt_and_start("cluster.toml")
         eventually(lambda: "NotLoaded" in self.run_pbft("doctor --home alpha/client").stdout)
         self.assertIn("lacks its first state", self.run_pbft("call --timeout 60s --home beta/client", "get a").stderr)
         self.pbft("service load first.jsonl --timeout 60s --home alpha/client")
-        eventually(lambda: self.pbft("call --timeout 60s --home beta/client", "caller;get a") == "beta None alpha+beta+delta+gamma,8\n")
+        eventually(lambda: self.call("caller;get a") == "beta None alpha+beta+delta+gamma,8")
+
+        self.call("schedule far 9999 add b;schedule near 2 add a")
+        for replica in replicas:
+            replica.kill()
+            replica.wait()
+        cards = self.make_cards("--roles replica --new-replica")
+        sources = " ".join(f"{name}/replica.old-1/data" for name in FOUNDERS)
+        self.pbft(f"recover {sources} --home alpha/operator --output successor --replica {' --replica '.join(cards)}")
+        for name in "beta", "gamma":
+            self.pbft(f"proposal sign successor/proposal.toml --home {name}/operator")
+        self.adopt_and_start("successor/cluster.toml")
+        eventually(lambda: self.call("get a") == "9")
+        self.pbft("service export state.jsonl --timeout 60s --home beta/client")
+        _, *lines, _ = map(json.loads, (self.folder / "state.jsonl").read_text().splitlines())
+        self.assertEqual([line.get("value") or line["timer"] for line in lines], ["9", "far"])

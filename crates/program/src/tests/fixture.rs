@@ -12,6 +12,7 @@ use pbft_message::{
 };
 use pbft_protocol::service::{Capabilities, Context, GroupedRequest, Rounds, Wake};
 use pbft_services::kv::Timer;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,14 +21,16 @@ pub const HELLO: &str = r#"{"hello":{"protocol":1,"service":"test","version":2}}
 
 /// Runs `set KEY VALUE`, `remove KEY`, `fill COUNT`, `huge`, `time`, `after SECONDS TIMER OPERATION` and `end TIMER`.
 ///
-/// As a worker, it also runs `get KEY`, `sleep MILLISECONDS`, `crash`, `who` and `last`. Otherwise it sends an operation that starts with `{`
-/// as a line of its own, and gives the answer as the only result.
+/// As a worker, it also runs `get KEY`, `sleep MILLISECONDS`, `crash`, `who`, `edits` and `last`. Otherwise it sends an operation that starts
+/// with `{` as a line of its own, and gives the answer as the only result.
 #[derive(Clone, Default)]
 pub struct TestProgram {
     pub replica: u32,
     pub shares_writes: bool,
     pub does_not_start: bool,
     pub wants_upgrade: bool,
+    /// The number of times that its file was edited. A worker starts again after each.
+    pub edits: Arc<AtomicU32>,
     pub lines: Option<Sender<String>>,
     pub jobs: Arc<Mutex<Vec<Arc<Calls>>>>,
     pub records: Arc<Mutex<Vec<String>>>,
@@ -35,15 +38,8 @@ pub struct TestProgram {
 
 impl Launcher for TestProgram {
     fn start_worker(&self, service: &str, _wake: Wake) -> Box<dyn Worker> {
-        let hello = Hello {
-            protocol: 1,
-            service: service.to_owned(),
-            version: 2,
-            build: Some("b1".to_owned()),
-            upgrade: self.wants_upgrade,
-        };
-        let first = if self.does_not_start { Event::FailedToStart } else { Event::Started(hello) };
-        Box::new(TestWorker { program: self.clone(), next: Some((Duration::ZERO, first)), job: None })
+        assert_eq!(service, "test");
+        Box::new(TestWorker { program: self.clone(), started_edits: None, next: None, job: None })
     }
 
     fn start_inline(&self, _environment: Environment) -> Result<Box<dyn Program>, ProgramError> {
@@ -56,6 +52,12 @@ impl Launcher for TestProgram {
 }
 
 impl TestProgram {
+    fn start(&self, edits: u32) -> Event {
+        let build = Some(format!("b{}", edits + 1));
+        let hello = Hello { protocol: 1, service: "test".to_owned(), version: 2, build, upgrade: self.wants_upgrade };
+        if self.does_not_start { Event::FailedToStart } else { Event::Started(hello) }
+    }
+
     /// `values` has the value of each `get`.
     fn answer(&self, calls: &Calls, mut values: impl Iterator<Item = Option<String>>) -> Done {
         let ok = |text: String| Some(CallResult::Ok(text));
@@ -68,6 +70,7 @@ impl TestProgram {
                 ["huge"] => done.too_large = true,
                 ["get", _] => result = ok(values.next().flatten().unwrap_or_default()),
                 ["who"] => result = ok(self.replica.to_string()),
+                ["edits"] => result = ok(self.edits.load(Ordering::Relaxed).to_string()),
                 ["last"] => result = ok((self.replica == 3).to_string()),
                 ["sleep", _] => {}
                 _ if calls.time.is_none() => result = None,
@@ -123,6 +126,7 @@ impl Program for InlineProgram {
 /// Takes a millisecond for each job, and the time of each `sleep`.
 struct TestWorker {
     program: TestProgram,
+    started_edits: Option<u32>,
     next: Option<(Duration, Event)>,
     job: Option<(Job, Duration)>,
 }
@@ -156,11 +160,15 @@ impl Worker for TestWorker {
     }
 
     fn poll(&mut self, now: Duration) -> Option<Event> {
+        let edits = self.program.edits.load(Ordering::Relaxed);
+        if self.started_edits.replace(edits) != Some(edits) {
+            return Some(self.program.start(edits));
+        }
         self.next.take_if(|(due, _)| *due <= now).map(|(_, event)| event)
     }
 
     fn poll_timeout(&self) -> Option<Duration> {
-        self.next.as_ref().map(|(due, _)| *due)
+        self.started_edits.map_or(Some(Duration::ZERO), |_| self.next.as_ref().map(|(due, _)| *due))
     }
 }
 

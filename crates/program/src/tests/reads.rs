@@ -5,6 +5,7 @@ use super::fixture::{client, configure, key, shown};
 use pbft_message::call::{PinnedRead, read_only};
 use pbft_message::{Blobs, ClientId};
 use pbft_protocol::service::{FetchStep, LaterResult, Queries, Rounds};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 fn begin(cluster: &Cluster, client: ClientId, operations: &[&str]) -> Vec<LaterResult> {
@@ -93,4 +94,18 @@ fn r40_no_read_of_a_new_version_sees_the_state_from_before_its_upgrade() {
     assert_eq!(begin(&cluster, client(), &["get a"])[0].get(), Some(&None));
     cluster.idle(Duration::from_secs(1));
     assert_eq!([fetch(&cluster, 2, "get a"), fetch(&cluster, 3, "get a")], [FetchStep::Declined, FetchStep::Behind]);
+}
+
+#[test]
+fn r40_the_kept_results_of_reads_end_with_an_edit_of_the_program() {
+    let mut cluster = Cluster::new();
+    let mut results = Vec::new();
+    for edits in [0, 0, 1] {
+        cluster.programs[0].edits.store(edits, Ordering::Relaxed);
+        cluster.poll();
+        let read = begin(&cluster, client(), &["edits"]);
+        results.extend(wait(&mut cluster, &read));
+    }
+    assert_eq!(results, ["0", "0", "1"]);
+    assert_eq!(cluster.job_sizes(0), [1, 1]);
 }

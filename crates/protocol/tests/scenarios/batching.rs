@@ -1,6 +1,6 @@
 //! Tests of when the primary proposes a batch and how many requests it includes.
 
-use crate::cluster::{Cluster, MS};
+use crate::cluster::{Cluster, MS, key};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
@@ -97,4 +97,18 @@ fn a_larger_cluster_accumulates_requests_behind_smaller_batches() {
         submit(&mut cluster, 1);
         assert_eq!(last_proposed(&cluster), Some(SequenceNumber(last)), "{replicas} replicas, 48 requests in flight");
     }
+}
+
+#[test]
+fn r40_a_report_waits_for_the_one_that_completes_it_but_only_for_three_milliseconds() {
+    let proposed_after = |reporters: &[u64], milliseconds| {
+        let mut cluster = Cluster::new(4).with_program();
+        for reporter in reporters {
+            let report = cluster.request_signed_by(key(*reporter), 1, &["report"]);
+            cluster.send_request(0, &report).unwrap();
+        }
+        cluster.run(milliseconds);
+        last_proposed(&cluster).map_or(0, |sequence| sequence.0)
+    };
+    assert_eq!([proposed_after(&[1], 2), proposed_after(&[1], 4), proposed_after(&[1, 2], 0)], [0, 1, 1]);
 }

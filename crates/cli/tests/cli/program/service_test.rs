@@ -20,7 +20,7 @@ fn test(command: &str, calls: &str, options: &[&str]) -> Outcome {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("calls.txt");
     fs::write(&file, calls).unwrap();
-    pbft(&[&["service", "test", command, "--calls", path(&file)], options].concat())
+    pbft(&[&["service", "test", command, "--calls", path(&file), "--timeout", "60s"], options].concat())
 }
 
 /// The report on a script that must fail.
@@ -131,7 +131,7 @@ fn a_program_that_always_throws_does_not_pass_without_a_file_of_calls() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("program.py");
     fs::write(&file, "from pbft import serve\nserve('typo', lambda state, call: undefined)\n").unwrap();
-    let (code, report) = pbft_json(&["service", "test", &python(&file)]);
+    let (code, report) = pbft_json(&["service", "test", &python(&file), "--timeout", "60s"]);
     let (name, message) = last_check(&report);
     assert_eq!((code, name, message.rsplit(" | ").next()), (1, "calls", Some("NameError: name 'undefined' is not defined")));
 }

@@ -110,6 +110,16 @@ impl Cluster {
         Self::start(Arc::new(genesis), self.config.limits)
     }
 
+    /// A new cluster whose service is a program, so that its replicas send reports as requests of their own.
+    pub fn with_program(self) -> Self {
+        let mut genesis = (*self.genesis).clone();
+        genesis.service.program = true;
+        for replica in &self.genesis.replicas {
+            genesis.clients.push(ClientEntry { signing_key: ClientId(replica.signing_key), transport_key: replica.transport_key });
+        }
+        Self::start(Arc::new(genesis), self.config.limits)
+    }
+
     fn start(genesis: Arc<Genesis>, limits: Limits) -> Self {
         let n = genesis.replica_count() as u64;
         let authenticator = Authenticator::with_memory(genesis.clone(), 1 << 16);
@@ -447,8 +457,11 @@ impl Cluster {
     }
 
     pub fn request_of(&mut self, client: u64, timestamp: u64, operations: &[&str]) -> Verified<Signed<Request>> {
+        self.request_signed_by(key(2000 + client), timestamp, operations)
+    }
+
+    pub fn request_signed_by(&mut self, client_key: SecretKey, timestamp: u64, operations: &[&str]) -> Verified<Signed<Request>> {
         let timestamp = Timestamp(timestamp);
-        let client_key = key(2000 + client);
         let request = Request { client: ClientId(client_key.public()), timestamp, operations: Blobs::new(operations) };
         let signed = sign_request(request, self.config.authenticator.domain(), &client_key);
         let request = self.config.authenticator.verify_requests(vec![signed]).pop().unwrap().unwrap();
