@@ -206,7 +206,7 @@ impl Driver {
 
     /// Fills the session, alternating between plain and coalesced requests so that neither kind starves.
     fn submit_queued(&mut self) {
-        if !self.session.has_room() {
+        if !self.may_submit() {
             self.drop_cancelled();
         }
         // Only reservations hold the window now. They have no time limit, so calls that time out behind them must not pile up.
@@ -214,7 +214,7 @@ impl Driver {
             self.coalescer.retain(|caller| !caller.done.is_closed());
             self.queued.retain(Queued::is_awaited);
         }
-        while self.session.has_room() {
+        while self.may_submit() {
             let coalesced = if self.last_was_coalesced && !self.queued.is_empty() { None } else { self.next_coalesced() };
             self.last_was_coalesced = coalesced.is_some();
             if let Some(operations) = coalesced {
@@ -227,6 +227,10 @@ impl Driver {
                 None => return,
             }
         }
+    }
+
+    fn may_submit(&self) -> bool {
+        self.session.has_room() && !self.session.is_congested()
     }
 
     fn submit(&mut self, QueuedRequest { submission, receipt, submitted, done }: QueuedRequest) {

@@ -21,26 +21,29 @@ impl SignatureCache {
         Self(Arc::new(Mutex::new(Generations { capacity, young: HashSet::new(), old: HashSet::new() })))
     }
 
-    /// Verifies the claims that are not cached. On failure, returns the indices of the invalid ones.
+    /// Verifies each claim that is not cached, once. On failure, returns the indices of the invalid ones.
     pub fn check(&self, claims: &[SignedDigest], workers: &Workers<impl Fn(&mut [Job<'_>])>) -> Result<(), Vec<usize>> {
-        let (indices, unknown): (Vec<usize>, Vec<SignedDigest>) = {
+        let mut unknown: Vec<(usize, &SignedDigest)> = {
             let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            claims.iter().copied().enumerate().filter(|(_, claim)| !known.lookup(claim)).unzip()
+            claims.iter().enumerate().filter(|(_, claim)| !known.lookup(claim)).collect()
         };
-        if unknown.is_empty() {
-            return Ok(());
-        }
-        let culprits = workers.verify_all(&unknown).err().unwrap_or_default();
+        // The relays of one request tend to arrive together.
+        unknown.sort_unstable_by_key(|&(_, claim)| claim.signature.as_bytes());
+        let copies = || unknown.chunk_by(|(_, one), (_, next)| one == next);
+        let distinct = Vec::from_iter(copies().filter_map(<[_]>::first).map(|(_, claim)| **claim));
+        let culprits = workers.verify_all(&distinct).err().unwrap_or_default();
+
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for (index, claim) in unknown.into_iter().enumerate() {
-            if culprits.binary_search(&index).is_err() {
+        let mut invalid = Vec::new();
+        for (position, (claim, copies)) in distinct.into_iter().zip(copies()).enumerate() {
+            if culprits.binary_search(&position).is_ok() {
+                invalid.extend(copies.iter().map(|(index, _)| *index));
+            } else {
                 known.remember(claim);
             }
         }
-        if culprits.is_empty() {
-            return Ok(());
-        }
-        Err(culprits.into_iter().filter_map(|culprit| indices.get(culprit).copied()).collect())
+        invalid.sort_unstable();
+        if invalid.is_empty() { Ok(()) } else { Err(invalid) }
     }
 
     /// Caches a signature that this process just made.

@@ -311,10 +311,6 @@ impl Wiring<'_> {
     }
 
     fn verifier(&self, pool: ThreadPool) -> Verifier {
-        let roster = self.readers.epoch.roster();
-        let members = roster.members();
-        let signatures = (members.parameters.log_window as usize).saturating_mul(members.replica_count().saturating_add(2));
-        let caching = || Authenticator::with_memory(self.home.genesis.clone(), signatures).with_chain(roster.chain.clone());
-        Verifier::new(Authenticator::for_chain(roster.chain.clone()), caching, pool, self.readers.meters.clone())
+        Verifier::new(&self.readers.epoch.roster().chain, pool, self.readers.meters.clone())
     }
 }

@@ -3,8 +3,9 @@
 //! A new request goes to the primary of the presumed view. The first request is broadcast to all replicas because no view is
 //! known yet, and so is a periodic *sample*, which lets the backups measure the primary (R18). After a timeout or the first
 //! refusal, a request is broadcast repeatedly with backoff. An answer is accepted once `weak_quorum` distinct replicas have
-//! sent it, because one of them is correct. Five details:
+//! sent it, because one of them is correct. Six details:
 //!
+//! - A request whose predecessors are being answered waits in a queue, and is not lost. It times out only when the answers stop.
 //! - Replicas announce each view. Unanswered requests then go to the new primary, and the oldest small one soon goes to all.
 //! - `Busy` is not an answer. It only delays retransmission to the replica that sent it, so a faulty replica cannot use it to
 //!   keep the request from the others.
@@ -24,6 +25,7 @@ mod receipt;
 mod routing;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use coalescer::{Coalescer, may_resend_alone};
 #[doc(hidden)]
@@ -43,6 +45,7 @@ use routing::Routing;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
+use window::Window;
 
 /// The largest request that is broadcast as a sample.
 const MAX_SAMPLE_BYTES: usize = 64 << 10;
@@ -109,8 +112,9 @@ pub struct Session {
     disconnected: BTreeSet<ReplicaId>,
     /// The moving average of request latency.
     average_latency: Duration,
-    /// The time at which the last reply was accepted.
-    last_answer: Duration,
+    /// The request whose reply was the last to be accepted, and the time of that.
+    last_answer: Option<(RequestId, Duration)>,
+    window: Window,
     to_send: BTreeSet<(RequestId, ReplicaId)>,
     completed: VecDeque<Completed>,
 }
@@ -128,6 +132,8 @@ struct Outstanding {
     request: Signed<Request>,
     digest: Digest,
     since: Duration,
+    /// The number of requests in flight at that time, including this one.
+    in_flight: usize,
     /// The distinct pairs of a replica and the digest of its answer, in order of arrival.
     answers: Vec<(ReplicaId, Digest)>,
     /// The last primary that the request was sent to, or `None` once it has been broadcast.
@@ -174,7 +180,8 @@ impl Session {
             bandwidth: Bandwidth::default(),
             disconnected: BTreeSet::new(),
             average_latency: Duration::ZERO,
-            last_answer: Duration::ZERO,
+            last_answer: None,
+            window: Window::OPEN,
             to_send: BTreeSet::new(),
             completed: VecDeque::new(),
         }
@@ -275,6 +282,14 @@ impl Session {
             if outstanding.deadline > now {
                 continue;
             }
+            if let Some((answered, at)) = self.last_answer
+                && answered < *id
+                && outstanding.transit.is_zero()
+                && now < at.saturating_add(first.min(RETRY_MAX))
+            {
+                outstanding.deadline = at.saturating_add(first.min(RETRY_MAX));
+                continue;
+            }
             let is_reachable = outstanding.primary.is_some_and(|primary| !self.disconnected.contains(&primary));
             if is_reachable && outstanding.is_in_transit(now, longest) {
                 outstanding.deadline = now.saturating_add(RETRY_INITIAL);
@@ -350,6 +365,11 @@ impl Session {
         self.outstanding.len().max(self.used_timestamps.len()) < self.genesis.parameters.requests_in_flight
     }
 
+    /// Whether further requests should wait in the client, because the cluster does not answer more in time.
+    pub fn is_congested(&self) -> bool {
+        self.outstanding.len() >= self.window.max_requests()
+    }
+
     fn check_capacity(&self) -> Result<(), SubmitError> {
         if self.has_room() { Ok(()) } else { Err(SubmitError::TooManyInFlight(self.genesis.parameters.requests_in_flight)) }
     }
@@ -360,8 +380,11 @@ impl Session {
             return Err(SubmitError::AlreadyInFlight(id.1));
         }
         // The measured latency is stale after an idle period.
-        if self.outstanding.is_empty() && now.saturating_sub(self.last_answer) > MAX_ADAPTIVE_DELAY {
+        if self.outstanding.is_empty()
+            && now.saturating_sub(self.last_answer.map_or(Duration::ZERO, |(_, at)| at)) > MAX_ADAPTIVE_DELAY
+        {
             self.average_latency = self.average_latency.min(RETRY_INITIAL);
+            self.window = Window::OPEN;
         }
         let digest = request.digest(self.authenticator.request_domain());
         let (answers, busy) = (Vec::new(), BTreeMap::new());
@@ -372,6 +395,7 @@ impl Session {
             request,
             digest,
             since: now,
+            in_flight: self.outstanding.len().saturating_add(1),
             answers,
             primary,
             broadcast_at: None,
@@ -423,13 +447,15 @@ impl Session {
         if let Some(at) = outstanding.broadcast_at {
             self.routing.record_latency(now.saturating_sub(at).min(latency));
         }
-        if !outstanding.transit.is_zero() {
+        if outstanding.transit.is_zero() {
+            self.window.record_answer(outstanding.in_flight, now.saturating_sub(outstanding.since));
+        } else {
             // Large requests are never samples.
             self.routing.record_latency(latency);
             self.outstanding.range_mut(id..).for_each(|(_, behind)| behind.queued_until = now);
         }
         self.average_latency = self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
-        self.last_answer = now;
+        self.last_answer = Some((id, now));
         self.complete(now, id, result);
     }
 

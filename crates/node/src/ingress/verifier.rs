@@ -9,27 +9,37 @@ use rayon::ThreadPool;
 use rayon::iter::{IntoParallelRefMutIterator, ParallelIterator};
 use std::sync::Arc;
 
+/// About the requests that a busy replica verifies in a second, which is as long as clients let them wait.
+const CACHED_SIGNATURES: usize = 14_000;
+
 /// The authenticators of ingress, and the threads on which they verify.
 pub struct Verifier {
+    /// Caches verified signatures, because a request can arrive from its client, from each other replica and in a batch (R2).
     pub authenticator: Authenticator,
     /// Verifies VIEW-CHANGE and NEW-VIEW messages. They repeat each other's certificates, thousands of signatures in a large
-    /// cluster, so this authenticator caches verified signatures (R11).
+    /// cluster, so they have a cache of their own (R11).
     views: Authenticator,
     known_views: KnownViews,
-    /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
-    relays: Authenticator,
     pool: ThreadPool,
     meters: Arc<Meters>,
 }
 
 impl Verifier {
-    /// `caching` creates an authenticator with a signature cache of its own.
-    pub fn new(authenticator: Authenticator, caching: impl Fn() -> Authenticator, pool: ThreadPool, meters: Arc<Meters>) -> Self {
-        Self { authenticator, views: caching(), known_views: KnownViews::default(), relays: caching(), pool, meters }
+    pub fn new(chain: &Chain, pool: ThreadPool, meters: Arc<Meters>) -> Self {
+        let caching = |signatures| Authenticator::with_memory(chain.head().genesis().clone(), signatures).with_chain(chain.clone());
+        let members = chain.head().amended();
+        let in_views = (members.parameters.log_window as usize).saturating_mul(members.replica_count().saturating_add(2));
+        Self {
+            authenticator: caching(CACHED_SIGNATURES),
+            views: caching(in_views),
+            known_views: KnownViews::default(),
+            pool,
+            meters,
+        }
     }
 
     pub fn enter_epoch(&mut self, chain: &Chain) {
-        for authenticator in [&mut self.authenticator, &mut self.views, &mut self.relays] {
+        for authenticator in [&mut self.authenticator, &mut self.views] {
             *authenticator = authenticator.with_chain(chain.clone());
         }
         self.known_views = KnownViews::default();
@@ -63,10 +73,7 @@ impl Verifier {
     }
 
     fn authenticator_for(&self, messages: &[(ReplicaId, Message)]) -> &Authenticator {
-        if messages.iter().any(|(_, message)| is_view_change(message)) {
-            return &self.views;
-        }
-        if messages.iter().any(|(_, message)| matches!(message, Message::Request(_))) { &self.relays } else { &self.authenticator }
+        if messages.iter().any(|(_, message)| is_view_change(message)) { &self.views } else { &self.authenticator }
     }
 
     /// Runs verification jobs on the pool, and meters them.

@@ -4,6 +4,7 @@
 
 mod large_requests;
 mod lying_primary;
+mod overload;
 mod reservations;
 mod rotation;
 

@@ -19,7 +19,11 @@ impl World {
     pub fn submit(&mut self, id: u32) {
         let (wall, client) = (self.client_clock(), &mut self.clients[id as usize]);
         client.submit_scheduled = false;
-        let open = if client.coalesces { (client.calls - client.ended_calls) / 2 } else { client.session.in_flight() as u64 };
+        let open = if client.coalesces {
+            (client.calls - client.ended_calls) / 2
+        } else {
+            (client.session.in_flight() + client.queued.len()) as u64
+        };
         if client.remaining == 0 || !client.session.has_room() || open >= self.plan.in_flight {
             return;
         }
@@ -82,7 +86,7 @@ impl World {
     fn fill_session(&mut self, id: u32) {
         loop {
             let (wall, client) = (self.client_clock(), &mut self.clients[id as usize]);
-            if !client.session.has_room() {
+            if !client.session.has_room() || client.session.is_congested() {
                 return;
             }
             let (plain, is_in_flight) = (client.queued.pop_front(), client.in_flight.values().any(|request| request.is_coalesced));

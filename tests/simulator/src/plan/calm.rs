@@ -41,6 +41,7 @@ impl Plan {
             trouble: FaultWeights::default(),
             clocks: Vec::new(),
             sync_micros: (80, 400),
+            signature_time: Duration::ZERO,
             execute_micros: (5, 50),
             slow_executor: None,
             rotten_chunks: None,

@@ -80,6 +80,8 @@ pub struct Plan {
     pub sync_micros: (u64, u64),
     /// A process whose syncs take tens of milliseconds until the faults stop.
     pub slow_disk: Option<u32>,
+    /// The time for verifying one signature. If it is zero, frames are handled as they arrive.
+    pub signature_time: Duration,
     /// The range of execution times of a batch.
     pub execute_micros: (u64, u64),
     /// A process that executes a few milliseconds slower, so that checkpoints become stable before it reaches them.
@@ -281,6 +283,7 @@ impl Plan {
             trouble: if has_faults { FaultWeights::draw(rng, allowed) } else { FaultWeights::default() },
             clocks,
             sync_micros: if slow { (500, rng.pick(&[20_000, 120_000])) } else { (80, 400) },
+            signature_time: Duration::ZERO,
             execute_micros: rng.pick(&[(5, 50), (5, 50), (100, 4000)]),
             safety,
             parameters,

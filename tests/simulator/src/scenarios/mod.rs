@@ -11,6 +11,8 @@ mod evidence;
 mod exercise;
 mod idle;
 mod liveness;
+#[cfg(test)]
+mod overload;
 mod primaries;
 mod requests;
 mod restore;

@@ -12,6 +12,8 @@ pub enum Event {
     Frame { from: u32, to: u32, frame: Rc<Frame> },
     /// A client's request or query arrives at a process.
     Request { client: u32, to: u32, bytes: Rc<[u8]> },
+    /// A process has verified some frames, if that takes time.
+    Verified { process: u32 },
     /// The answer of the replica with this key arrives at a client.
     Answer { from: PublicKey, client: u32, bytes: Rc<[u8]> },
     /// The last byte of a frame leaves on a link with limited bandwidth.

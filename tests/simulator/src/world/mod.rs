@@ -9,6 +9,7 @@ mod epochs;
 pub mod event;
 mod executor;
 pub mod frame;
+mod ingress;
 pub mod link;
 mod messages;
 pub mod network;
@@ -248,6 +249,30 @@ impl World {
             return inbox.push(event);
         }
         match event {
+            Event::Frame { to, .. } | Event::Request { to, .. } if !self.plan.signature_time.is_zero() => {
+                self.processes[to as usize].ingress.push(event);
+                self.verify_next(to);
+            }
+            _ => self.handle(event),
+        }
+    }
+
+    fn verify_next(&mut self, process: u32) {
+        if let Some(time) = self.processes[process as usize].ingress.begin_turn(self.plan.signature_time) {
+            self.schedule(time, Event::Verified { process });
+        }
+    }
+
+    fn on_verified(&mut self, process: u32) {
+        for frame in self.processes[process as usize].ingress.end_turn() {
+            self.handle(frame);
+        }
+        self.verify_next(process);
+    }
+
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::Verified { process } => self.on_verified(process),
             Event::Frame { from, to, frame } => self.on_frame(from, to, &frame),
             Event::Request { client, to, bytes } => self.on_client_message(client, to, &bytes),
             Event::Answer { from, client, bytes } => self.on_answer(from, client, &bytes),

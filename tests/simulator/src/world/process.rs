@@ -7,6 +7,7 @@ use crate::service::new_service;
 use crate::world::costs::CostMeter;
 use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
+use crate::world::ingress::Ingress;
 use crate::world::seat::Seat;
 use pbft_byzantine::{Context, Lie};
 use pbft_crypto::seeded::Rng;
@@ -67,6 +68,7 @@ pub struct Process {
     pub paused: bool,
     /// The factor by which its executor is slower than the fastest.
     pub slowness: u32,
+    pub ingress: Ingress,
     pub costs: CostMeter,
     /// The number of steps left before a scheduled crash.
     pub steps_until_crash: Option<u64>,
@@ -186,6 +188,7 @@ impl Process {
             is_gone: false,
             paused: false,
             slowness: 1,
+            ingress: Ingress::default(),
             costs: CostMeter::default(),
             steps_until_crash: None,
             clock_rate,

@@ -114,8 +114,7 @@ impl Fixture {
         let ((core_replicas, core), (core_clients, from_clients), (executor, questions)) =
             (bounded(4096), bounded(4096), bounded(64));
         let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-        let verifier =
-            Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, readers.meters.clone());
+        let verifier = Verifier::new(authenticator.chain(), pool, readers.meters.clone());
         let Publishers { status, evidence, postings, executor: executor_state, .. } = publishers;
         let queries =
             Queries { inspector, evidence: readers.evidence, epoch: readers.epoch.clone(), postings, sender: sender.clone() };

@@ -8,14 +8,14 @@ fn announce(session: &mut Session, millis: u64, view: u64, replicas: &[u32]) {
     }
 }
 
-fn answer(session: &mut Session, millis: u64, request: &Signed<Request>) {
+pub(super) fn answer(session: &mut Session, millis: u64, request: &Signed<Request>) {
     for from in [1, 2] {
         session.handle_message(ms(millis), ReplicaId(from), ReplicaMessage::Replies(vec![reply(session, request, 0, b"")]));
     }
     assert!(session.poll_completed().is_some());
 }
 
-fn to_all(request: &Signed<Request>) -> [(u32, Signed<Request>); 4] {
+pub(super) fn to_all(request: &Signed<Request>) -> [(u32, Signed<Request>); 4] {
     [0, 1, 2, 3].map(|replica| (replica, request.clone()))
 }
 
