@@ -25,9 +25,8 @@ pub struct Load {
 impl Load {
     /// Starts enough workers to keep the workload's operations in flight for each client.
     pub fn start(clients: Vec<Submitter>, format: Format, workload: &Workload) -> Result<Self, Failure> {
-        let source = Arc::new(
-            Operations::new(format, workload.payload, workload.keys, workload.reads_percent).with_calls(workload.calls.clone()),
-        );
+        let source = Operations::new(format, workload.payload, workload.keys, workload.reads_percent);
+        let source = Arc::new(source.with_calls(workload.calls.clone()).in_new_order());
         let (workers, operations) = workload.workers();
         let schedules = match workload.rate {
             Some(rate) => schedule::start(rate / operations as f64, clients.len())?,

@@ -5,6 +5,7 @@ use crate::bench::service::Service;
 use pbft_services::kv::{ActionResult, Encoding, KeyRange, Put, Range, Response, ResponseBody};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
 
 /// The start of every value, by which a later run knows that it may overwrite the key.
 const MARK: &[u8] = b"pbft-bench";
@@ -67,6 +68,12 @@ impl Operations {
         Self { calls, ..self }
     }
 
+    /// Continues the order of keys at a place that no earlier run has reached, so that a rerun does not find its keys in a cache.
+    pub fn in_new_order(self) -> Self {
+        let micros = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
+        Self { count: AtomicU64::new(micros as u64), ..self }
+    }
+
     /// The next operation. Reads and writes alternate as evenly as their shares allow.
     pub fn next(&self) -> Access {
         let (index, percent) = (self.count.fetch_add(1, Ordering::Relaxed), u64::from(self.reads_percent));
@@ -113,7 +120,7 @@ fn is_valid_response(response: Response) -> bool {
     }
 }
 
-/// The number of the key that the operation with this index uses. The order is pseudo-random, but the same in every run.
+/// The number of the key that the operation with this index uses. The order is pseudo-random.
 fn scatter(index: u64, keys: u64) -> u64 {
     (index.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16).checked_rem(keys).unwrap_or(0)
 }
