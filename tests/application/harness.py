@@ -137,6 +137,6 @@ class WithFolder(unittest.TestCase):
         return cls.start("Ctrl-C", f"devnet --base-port 0 --home {home} {options} --service", cls.program)[:2]
 
     @classmethod
-    def start_gateway(cls, home):
-        _, _, found = cls.start(r"http://([0-9.:]+)/v1/call", f"gateway --listen 127.0.0.1:0 --timeout 60s --home {home}")
+    def start_gateway(cls, home, timeout="60s"):
+        _, _, found = cls.start(r"http://([0-9.:]+)/v1/call", f"gateway --listen 127.0.0.1:0 --timeout {timeout} --home {home}")
         return Gateway(found[1])

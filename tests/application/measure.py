@@ -1,6 +1,7 @@
 """Benchmarks of an application's needs. They print figures, and check only the results.
 
 Usage, with a release build of `pbft` on the PATH: tests/application/run --pattern measure.py [-k NAME]
+SCALE multiplies the numbers of followers, entries, timers and calls.
 """
 
 import json
@@ -11,16 +12,20 @@ import socket
 import subprocess
 import threading
 import time
-from contextlib import ExitStack, closing
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
+from itertools import islice
 from statistics import median
 
 from harness import CHECKOUT, WithFolder, eventually
 from pbft.client import Client
 
 RUNS = 3
-FOLLOWERS = 1000
-ENTRIES = 1_000_000
-TIMERS = 100_000
+SCALE = float(os.environ.get("SCALE", "1"))
+FOLLOWERS = round(1000 * SCALE)
+ENTRIES = round(1_000_000 * SCALE)
+TIMERS = round(100_000 * SCALE)
+CALLS = round(50_000 * SCALE)
 
 
 class Events(WithFolder):
@@ -48,7 +53,7 @@ class Events(WithFolder):
 
 class Rates(WithFolder):
     def rate(self, target, *options):
-        report = json.loads(self.pbft(f"bench {target} --duration 3s -o json", *options))
+        report = json.loads(self.pbft(f"bench {target} --duration 10s -o json", *options))
         self.assertEqual(report["errors"], 0)
         return round(report["throughput_ops_per_s"])
 
@@ -91,24 +96,86 @@ def count_events(streams, received):
         time.sleep(0.2)
 
 
-class StateFiles(WithFolder):
-    def timed(self, line):
+@contextmanager
+def timing(name):
+    began = time.monotonic()
+    yield
+    print(f"{name}: {time.monotonic() - began:.2f} s")
+
+
+class Timed(WithFolder):
+    def timed(self, line, *words, output="output"):
         began = time.monotonic()
-        with subprocess.Popen(["pbft", *line.split()], cwd=self.folder, stdout=subprocess.DEVNULL) as process:
+        with (
+            (self.folder / output).open("w") as file,
+            subprocess.Popen(["pbft", *line.split(), *words], cwd=self.folder, stdout=file) as process,
+        ):
             _, status, usage = os.wait4(process.pid, 0)
         self.assertEqual(status, 0)
-        print(f"{line}: {time.monotonic() - began:.1f} s, {usage.ru_maxrss // 1024} MiB")
+        print(f"{line}: {time.monotonic() - began:.2f} s, {usage.ru_maxrss // 1024} MiB")
 
-    def test_load_and_export(self):
+    def write_state(self, count):
         with (self.folder / "first.jsonl").open("w") as file:
-            file.writelines(f'{{"key": "user/{number * 7919 % ENTRIES:011}", "value": "{number:0100}"}}\n' for number in range(ENTRIES))
-        began = time.monotonic()
-        self.start_devnet("net", "--state first.jsonl")
-        print(f"\ndevnet with {ENTRIES} entries: {time.monotonic() - began:.1f} s")
+            file.writelines(f'{{"key": "user/{number * 7919 % count:011}", "value": "{number:0100}"}}\n' for number in range(count))
+
+
+class StateFiles(Timed):
+    def test_load_and_export(self):
+        self.write_state(ENTRIES)
+        with timing(f"\ndevnet with {ENTRIES} entries"):
+            self.start_devnet("net", "--state first.jsonl")
         self.timed("service digest first.jsonl")
+        self.pbft("status --wait-stable --timeout 60s --home net/client-0")
+        self.pbft("snapshot save net/replica-1 backup")
         for _ in range(RUNS):
             self.timed("service export state.jsonl --home net/client-0")
-        self.assertEqual(self.pbft("service digest first.jsonl"), self.pbft("service digest state.jsonl"))
+        self.timed("service export saved.jsonl --from backup --genesis net/genesis.toml")
+        self.assertEqual(len({self.pbft(f"service digest {name}.jsonl") for name in ("first", "state", "saved")}), 1)
+        gateway = self.start_gateway("net/client-0")
+        with timing("GET /v1/state"), gateway.request("/v1/state") as response:
+            self.assertEqual(sum(part.count(b"\n") for part in iter(lambda: response.read(1 << 20), b"")), ENTRIES + 2)
+        with timing("export in Python"), closing(Client(gateway.url)) as client:
+            self.assertEqual(sum(1 for _ in client.export()[1]), ENTRIES)
+
+
+class DistantLoad(Timed):
+    def test_load_at_150_ms(self):
+        self.write_state(ENTRIES // 4)
+        with timing(f"\ndevnet with {ENTRIES // 4} entries at 150 ms"):
+            self.start_devnet("net", "--profile wan --latency 150ms --state first.jsonl")
+
+
+class Feed(Timed):
+    def test_reading_and_replaying_past_calls(self):
+        self.start_devnet("net")
+        self.pbft("service export state.jsonl --home net/client-0")
+        self.pbft(f"bench --home net/client-1 --overwrite --fill --keys {CALLS} --warmup 0s --duration 200ms --operation", "add {key};emit t x")
+        print()
+        self.timed("calls -o json --home net/client-0", output="feed.jsonl")
+        calls = (self.folder / "feed.jsonl").read_text().splitlines()
+        self.timed("service test --state state.jsonl --feed feed.jsonl --against", self.program, self.program)
+        with timing(f"following these {len(calls)} calls in Python"), closing(Client(self.start_gateway("net/client-0").url)) as client:
+            *_, last = islice(client.follow(json.loads(calls[0])["number"] - 1), len(calls))
+        self.assertEqual(last["number"], json.loads(calls[-1])["number"])
+
+
+class PythonClient(WithFolder):
+    def call_from_threads(self, url, threads, count, operation):
+        with closing(Client(url)) as client, ThreadPoolExecutor(threads) as pool:
+            began = time.monotonic()
+            results = list(pool.map(lambda _: int(client.call(operation).result), range(count)))
+        self.assertEqual(sorted(results), list(range(1, count + 1)))
+        return round(count / (time.monotonic() - began))
+
+    def test_python_calls_alone_in_threads_and_under_overload(self):
+        self.start_devnet("net")
+        url = self.start_gateway("net/client-0").url
+        print(f"\none thread: {self.call_from_threads(url, 1, 300, 'add a')}/s")
+        print(f"64 threads: {self.call_from_threads(url, 64, 6000, 'add b')}/s")
+        # The program manages 100 such calls a second, so each call waits for four of this gateway's timeouts.
+        impatient = self.start_gateway("net/client-0", "500ms").url
+        for name, target in ("without", url), ("with", impatient):
+            print(f"200 threads, {name} retries: {self.call_from_threads(target, 200, 1000, f'sleep 10;add {name}')}/s")
 
 
 class Timers(WithFolder):

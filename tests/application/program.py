@@ -1,5 +1,7 @@
 """A program whose operations are steps, separated by semicolons."""
 
+import time
+
 from pbft import Refused, serve
 
 
@@ -25,6 +27,8 @@ def run(state, call, words):
         case ["print", count]:
             for number in range(int(count)):
                 print("line", number)
+        case ["sleep", milliseconds]:
+            time.sleep(int(milliseconds) / 1000)
         case ["edition"]:
             return "first"
         case ["refuse", *reason]:

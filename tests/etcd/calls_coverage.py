@@ -9,10 +9,12 @@ from harness import expect, expect_equal, output_of
 UNIMPLEMENTED = ["Maintenance/Downgrade", "Cluster/MemberAdd", "Cluster/MemberRemove", "Cluster/MemberUpdate", "Cluster/MemberPromote"]
 # The sections of `pbft --help` that have no data commands.
 _OTHER_SECTIONS = {"Try it", "Found and change a cluster", "Monitor", "Test and measure", "About this program", "Options"}
+_NEEDS_PROGRAM = "needs a service program, for which etcd has no counterpart"
 _UNTIMED_COMMANDS = {
     "runs a server": ["gateway", "replica"],
     "sets up or administers a cluster, and moves no data": ["keygen", "genesis", "client", "volume", "drain"],
     "inspects the replicas' messages, and etcd has no counterpart": ["evidence", "audit", "journal"],
+    _NEEDS_PROGRAM: ["calls", "service digest", "service export", "service load", "service round", "service test"],
     "handles a home's secrets, and etcd has no counterpart": ["secret create", "secret share", "secret accept", "secret reveal", "secret lift"],
 }
 
@@ -35,6 +37,7 @@ PAGES = _read_pages()
 def untimed() -> dict[str, str]:
     """The calls that have no row, with the reasons."""
     reasons = {f"pbft {name}": reason for reason, names in _UNTIMED_COMMANDS.items() for name in names}
+    reasons |= dict.fromkeys(["GET /v1/calls", "GET /v1/state"], _NEEDS_PROGRAM)
     for name, method in METHODS.items():
         paths = [f"POST {path}" for path in method.json_paths]
         if name in UNIMPLEMENTED:
@@ -63,8 +66,9 @@ def _data_commands() -> list[str]:
 def check(timed: set[str]) -> None:
     """Fails unless each call has either a row or a reason."""
     paths = [path for method in METHODS.values() for path in method.json_paths]
-    paths += re.findall(r'path == "(.*)"', (GATEWAY / "src/methods.rs").read_text())
+    own = re.findall(r'"(/v1/\w+)" =>', (GATEWAY / "src/methods.rs").read_text())
     existing = {*METHODS, *(f"POST {path}" for path in paths), *(f"GET {path}" for path in PAGES), *_data_commands()}
+    existing |= {f"{'POST' if path == '/v1/call' else 'GET'} {path}" for path in own}
     listed = timed | untimed().keys()
     expect(existing <= listed, f"these calls have no row: {', '.join(sorted(existing - listed))}")
     expect(listed <= existing, f"these calls do not exist: {', '.join(sorted(listed - existing))}")
